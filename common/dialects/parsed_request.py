@@ -23,6 +23,7 @@ from common.dialects.upload_hiding import with_upload_detail_hidden, with_upload
 from common.dialects.watermarks import with_marks
 from common.domain.images.image import Upload
 from common.domain.processings.largest_animation import url_names_exact_size
+from common.domain.processings.largest_still import is_very_large
 from common.domain.processings.processing import Processing, parse
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.source import Source, SourcePath
@@ -112,7 +113,7 @@ class ParsedRequest:
 
     def may_shrink(self, original: Original) -> bool:
         """Whether the URL takes a smaller picture, if its own is beyond the limits. Raises what `processing` does."""
-        if original.frames == 1:
+        if original.frames == 1 and not is_very_large(original.kind, original.size):
             return False
         stored = as_stored(original)
         return not url_names_exact_size(self._requested_processing(stored), stored.size)

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from common.errors import TooLarge
-from common.formats import Size
+from common.formats import Format, Size
 from common.formats.exif import LONGEST_EXIF, PREFIX, orientation_in
 from common.formats.header import Content, Extent, FileBytes, Header
 
@@ -116,8 +116,8 @@ def read_jpeg(data: FileBytes) -> JpegHeader:
     if not frame:
         raise data.damaged("it does not say how large the picture is")
     is_large = frame.size[0] * frame.size[1] > data.limits.pixels
-    if is_large:
-        _check_single_scan(data, frame, at)
+    if is_large and data.byte(at + 2) < len(frame.samplings):  # The first scan lacks a colour component.
+        raise _too_large_for_several_scans(data, frame.size)
     return JpegHeader(
         kind=data.kind,
         size=frame.size,
@@ -134,14 +134,31 @@ def read_jpeg(data: FileBytes) -> JpegHeader:
     )
 
 
-def _check_single_scan(data: FileBytes, frame: _Frame, scan_at: int) -> None:
-    """Refuses a picture in several scans, of which a decoder keeps all coefficients, however much it reduces it."""
-    if frame.is_progressive or data.byte(scan_at + 2) < len(frame.samplings):
-        width, height = frame.size
+def _check_size(data: FileBytes, size: Size, *, is_progressive: bool) -> None:
+    """Checks the picture's pixels and sides, as far as the frame's segment tells its limits."""
+    width, height = size
+    if is_progressive and data.limits.takes_large_jpegs and width * height > data.limits.pixels:
+        raise _too_large_for_several_scans(data, size)
+    data.check_size(size, data.limits.baseline_jpeg_pixels)
+    if max(size) > Format.JPEG.max_side:
         raise TooLarge(
-            f"The picture has {width} × {height} pixels; {data.limits.pixels} in all are allowed for a JPEG that is "
-            "progressive or in several scans. Save it as a baseline JPEG, or make it smaller."
+            f"The picture has {width} × {height} pixels; a JPEG's side may have {Format.JPEG.max_side}. "
+            "Make it smaller."
         )
+
+
+def _too_large_for_several_scans(data: FileBytes, size: Size) -> TooLarge:
+    """Returns the refusal of a picture of which a decoder keeps all coefficients, however much it reduces it."""
+    width, height = size
+    baseline_pixels = data.limits.baseline_jpeg_pixels
+    if width * height <= baseline_pixels:
+        advice = "Save it as a baseline JPEG, or make it smaller."
+    else:
+        advice = f"Make it smaller. A baseline JPEG may have {baseline_pixels}."
+    return TooLarge(
+        f"The picture has {width} × {height} pixels; {data.limits.pixels} in all are allowed for a JPEG that is "
+        f"progressive or in several scans. {advice}"
+    )
 
 
 def _next_segment(data: FileBytes, at: int) -> tuple[int, int]:
@@ -179,7 +196,7 @@ def _read_frame(data: FileBytes, marker: int, at: int, length: int) -> _Frame:
         raise data.unsupported(f"{bits} bits a sample", _INSTEAD)
     if count not in (1, 3, 4):
         raise data.unsupported(f"{count} colour components", "gray, YCbCr, RGB or CMYK")
-    data.check_size((width, height), data.limits.baseline_jpeg_pixels)
+    _check_size(data, (width, height), is_progressive=marker == _PROGRESSIVE)
 
     # Each component has three bytes: its number, its sampling (four bits across, four down), and its table's number.
     components = data.take(at + 8, 3 * count)

@@ -218,6 +218,7 @@ _TRAITS = {
         has_alpha=False,
         is_lossy=True,
         bytes_per_pixel=0.7,
+        max_side=65_500,  # libjpeg neither reads nor writes more
     ),
     Format.PNG: Traits(
         extensions=("png", "apng"),

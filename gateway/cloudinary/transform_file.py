@@ -17,18 +17,19 @@ from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Account
 from common.domain.processings.processing import Processing
-from common.domain.processings.size_limits import check_size
+from common.domain.processings.reduced_decoding import possible_reduction
+from common.domain.processings.size_limits import check_full_size, check_size, is_large_jpeg
 from common.domain.sources.cloudinary import PREFIX
 from common.domain.visibility.viewers import Switch
 from common.errors import ImageProcessorError, InvalidParameter, InvalidProcessing, Unavailable, UnsupportedMedia
-from common.formats import Format, Size
+from common.formats import Format, Limits, Size
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.render_calls import RenderedPicture
 from common.ports.renderer import FACE_MODELS
 from common.ports.work_limits import Client, ReceivedFile, WorkLimits
 from gateway.cloudinary.manage_pictures import CloudPictures
-from gateway.images.add_rendition import check_models
+from gateway.images.add_rendition import check_models, expected_bytes_of
 from gateway.images.call_worker import WorkerCall, read_on_worker, render_on_worker
 from gateway.sources.choose_processing import possible_processing
 from gateway.sources.opt_in_formats import check_format_enabled
@@ -104,6 +105,7 @@ class Transformer:
         rules = self._policy.renditions
         processing = await self._processing_for(file, image, transformation, extension)
         check_models(processing, rules)
+        _check_keeps_detail(processing, image, rules.limits)
 
         call = WorkerCall(image.owner, Account(image.owner), TRANSFORM_SECONDS)
         render = await render_on_worker(self._ports, self._limits, call, image, processing, rules, content=file.content)
@@ -125,6 +127,13 @@ class Transformer:
             if reply.content is None:
                 with suppress(Unavailable):
                     await self._ports.blobs.delete(Bucket.PROCESSED, render.key)
+
+    def check_own_url(self, image: Upload, public_id: str) -> None:
+        """Checks that the picture's URL without a transformation keeps within the limits. Raises InvalidProcessing."""
+        rules = self._policy.renditions
+        request = self._parse_path(self._pictures.url_path(image, public_id), public_id)
+        if not request.options.is_file:
+            expected_bytes_of(image, possible_processing(request, Original.of_file(image), image, rules), rules)
 
     def plan_variant(self, image: Upload, public_id: str, eager: str) -> EagerVariant:
         """Describes the variant of an eager transformation, without making it.
@@ -209,6 +218,18 @@ class Transformer:
         async with self._ports.blobs.open(Bucket.PROCESSED, key, range(reply.rendered.size_bytes)) as blob:
             async for chunk in blob.chunks:
                 yield chunk
+
+
+def _check_keeps_detail(processing: Processing, image: Upload, limits: Limits) -> None:
+    """Checks that a transformation loses no more than it says, because its result is stored in place of the file."""
+    kind = Format(image.content_type)
+    size = image.width, image.height
+    check_full_size(processing, kind, size, limits)
+    if is_large_jpeg(kind, size, limits) and possible_reduction(processing, size) == 1:
+        raise InvalidProcessing(
+            "The original is so large that it is read at a reduced size, so this transformation would lose detail. "
+            "End it with a resize to at most half the size, or upload without it."
+        )
 
 
 def _split_eager(eager: str) -> tuple[str, str]:

@@ -252,7 +252,8 @@ class CloudUploads:
         elif previous is None:
             await self._transformer.check_readable(pending.file, pending.image, request.work_account)
 
-        # Planning raises for an invalid variant, which must refuse the upload before anything is stored.
+        # A URL that can't work, or an invalid variant, must refuse the upload before anything is stored.
+        self._transformer.check_own_url(pending.image, options.public_id)
         for transformation in options.eager:
             self._transformer.plan_variant(pending.image, options.public_id, transformation)
         return pending

@@ -13,6 +13,7 @@ from common.domain.images.room import RoomRequest, make_room, pictures_to_free
 from common.domain.jobs.job import Job, new_job
 from common.domain.processings.cost import MarkSizes, check_cost, result_bytes
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
+from common.domain.processings.largest_still import largest_still
 from common.domain.processings.processing import Processing, parse
 from common.domain.processings.size_limits import check_size
 from common.domain.steps import Watermark
@@ -103,7 +104,10 @@ def _advice_on_largest(steps: Processing, original: Animation) -> str:
 def largest_within_limits(steps: Processing, upload: Upload, policy: RenditionPolicy) -> Processing:
     """Returns the steps, or if they exceed the limits, the steps for the largest result that doesn't."""
     size = upload.width, upload.height
-    original = Animation(Format(upload.content_type), size, upload.frames, policy.limits, policy.render_seconds)
+    kind = Format(upload.content_type)
+    if upload.frames <= 1:
+        return largest_still(steps, kind, size, policy.limits)
+    original = Animation(kind, size, upload.frames, policy.limits, policy.render_seconds, upload.size_bytes)
     return largest_animation(steps, original)
 
 

@@ -14,8 +14,10 @@ from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Account
 from common.domain.processings.processing import Processing
+from common.domain.processings.size_limits import check_full_size
 from common.domain.visibility.missed_areas import check_new_areas
 from common.errors import ImageTrashed, Unavailable
+from common.formats import Format
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -93,6 +95,7 @@ class Previews:
     async def _in_format(self, caller: Principal, upload: Upload, processing: str, accept: str) -> Processing:
         steps, picks_format = parse_link_steps(processing)
         if not picks_format:
+            check_full_size(steps, Format(upload.content_type), (upload.width, upload.height), self._policy.limits)
             return steps
         # The choices are cached by the upload.
         best = link_choices(steps, upload.for_pictures(), accept, self._policy)[0]

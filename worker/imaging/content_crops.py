@@ -5,15 +5,17 @@ This happens before any frame is drawn, because all frames must lose the same.
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from fractions import Fraction
 from functools import cache
+from math import ceil, floor
 from typing import Any
 
 from PIL import Image, ImageChops
 
 from common.domain.processings.processing import Processing
-from common.domain.processings.size_limits import check_step_sizes
+from common.domain.processings.size_limits import check_steps
 from common.domain.steps import Crop, Resize, Step, Trim
-from common.formats import Limits, Size
+from common.formats import Format, Limits, Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.faces.framing import framed
@@ -21,14 +23,14 @@ from worker.imaging.subject.focus import focus_of
 
 
 def with_cuts(
-    requested: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits
+    requested: Processing, kind: Format, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits
 ) -> Processing:
     """Returns the processing with a crop in place of each `trim`.
 
     In an animation, a focal point takes the place of each `auto` and `face`.
 
-    `size` is that of the upright original, and `frames` returns its `count` frames anew with each call. Raises
-    InvalidProcessing if a step can't be done with what a trim leaves.
+    `kind` and `size` are those of the upright original, and `frames` returns its `count` frames anew with each call.
+    Raises InvalidProcessing if a step can't be done with what a trim leaves.
     """
     if count == 1 and not any(isinstance(step, Trim) for step in requested.steps):
         return requested
@@ -50,7 +52,8 @@ def with_cuts(
         elif isinstance(step, Crop):
             step = _clipped(step, size_now)
         steps.append(step)
-        size_now = check_step_sizes(replace(requested, steps=(step,)), size_now, count, limits, original=size)
+        check_steps(replace(requested, steps=tuple(steps)), kind, size, count, limits)
+        size_now = step.size_after(size_now)
     return replace(requested, steps=tuple(steps))
 
 
@@ -81,12 +84,13 @@ def _crop(images: Iterator[Image.Image], size: Size, step: Trim) -> Crop:
 
     If there is nothing else, it is all of them.
     """
-    border: list[Any] = [*bytes.fromhex(step.colour or "")]
+    border: list[Any] = [0] if step.colour == "transparent" else [*bytes.fromhex(step.colour or "")]
     left, top, right, bottom = *size, 0, 0
     for image in images:
-        bands = (_on_magenta(image) if step.colour else _premultiplied(image)).split()
+        bands = _comparable(image, step.colour).split()
         border = border or [band.getpixel((0, 0)) for band in bands]
         if (box := _differing(bands, border, float(step.amount))) is not None:
+            box = _enlarged(box, image.size, size)
             left, top = min(left, box[0]), min(top, box[1])
             right, bottom = max(right, box[2]), max(bottom, box[3])
     if right == 0:
@@ -98,6 +102,21 @@ def _crop(images: Iterator[Image.Image], size: Size, step: Trim) -> Crop:
         top = min(top, size[1] - bottom)
         bottom = size[1] - top
     return Crop(width=right - left, height=bottom - top, x=left, y=top)
+
+
+def _enlarged(box: Box, searched: Size, size: Size) -> Box:
+    """Returns where a box of the searched picture, which may be a reduced one, lies in a picture of that size."""
+    left, top, right, bottom = box
+    across = Fraction(size[0], searched[0])
+    down = Fraction(size[1], searched[1])
+    return floor(left * across), floor(top * down), ceil(right * across), ceil(bottom * down)
+
+
+def _comparable(image: Image.Image, border_colour: str | None) -> Image.Image:
+    """Returns the picture with the channels that are compared with the border's colour."""
+    if border_colour == "transparent":
+        return image.getchannel("A") if image.mode in ("LA", "RGBA") else Image.new("L", image.size, 255)
+    return _on_magenta(image) if border_colour else _premultiplied(image)
 
 
 def _premultiplied(image: Image.Image) -> Image.Image:

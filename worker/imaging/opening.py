@@ -95,7 +95,8 @@ def _open_page(data: bytes, processing: Processing, limits: Limits) -> tuple[Hea
     size = page.width, page.height
     check_size(processing, Format.PDF, size, 1, limits)
     frame = VectorFrame(
-        image=Image.new("RGBA", (1, 1)), draw=partial(draw_vector, partial(draw_page, data, number, size), size)
+        image=Image.new("RGBA", (1, 1)),
+        draw=partial(draw_vector, partial(draw_page, data, number, size), size, limits.pixels),
     )
     return Header(kind=Format.PDF, size=size), iter([frame])
 

@@ -31,6 +31,7 @@ from worker.imaging.credit.reading import read_credit
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below
+from worker.imaging.encoding.fewer_frames import thin_out
 from worker.imaging.gamut import resolve_gamut, with_colours_in_p3
 from worker.imaging.lighter import Still, lightest, needs_png
 from worker.imaging.output import Output
@@ -54,7 +55,10 @@ class _Source:
     is_quick: bool
 
     def decode(self, requested: Processing) -> tuple[Header, Iterator[Frame]]:
-        return decode_or_share(self.files, self.data, requested, limits=self.limits, is_quick=self.is_quick)
+        header, frames = decode_or_share(self.files, self.data, requested, limits=self.limits, is_quick=self.is_quick)
+        if requested.frame_stride > 1 and requested.output_frames(header.kind, header.frames) > 1:
+            frames = thin_out(frames, header.frames, requested.frame_stride)
+        return header, frames
 
     def decode_again(self, requested: Processing, frame_count: int) -> Iterator[Frame]:
         """Yields the frames from the start. Decodes nothing until the first is asked for."""
@@ -145,7 +149,7 @@ def _plan_result(source: _Source, header: Header, requested: Processing) -> _Pla
         return source.decode_again(replace(requested, keeps_gamut=False), frame_count)
 
     with damage_is_refused():
-        with_crops = with_cuts(requested, header.upright_size, frames_in_srgb, frame_count, source.limits)
+        with_crops = with_cuts(requested, header.kind, header.upright_size, frames_in_srgb, frame_count, source.limits)
         # The size is checked only now, because later steps may enlarge what a trim leaves beyond the limits.
         size = check_size(with_crops, header.kind, header.upright_size, header.frames, source.limits)
 

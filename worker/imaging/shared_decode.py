@@ -17,6 +17,9 @@ from PIL import Image
 
 from common.domain.processings import processing
 from common.domain.processings.processing import Processing
+from common.domain.processings.reduced_decoding import large_jpeg_box
+from common.domain.processings.reduced_steps import needs_translation
+from common.domain.processings.size_limits import is_large_jpeg
 from common.formats import Format, Limits, sniff
 from common.formats.header import Header
 from worker.imaging.decoding import checked_header, damage_is_refused, frames_of
@@ -74,7 +77,7 @@ def decode_or_share(
     if files.shared and size_of(files.shared):
         header = header_of(data, requested, limits)
         resize = requested.leading_resize
-        whole = needed_size(header.upright_size, requested)
+        whole = None if _needs_reduced_steps(header, requested, limits) else needed_size(header.upright_size, requested)
         image, is_p3 = _read(files.shared)
         if is_p3 == requested.keeps_gamut and resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
@@ -88,6 +91,12 @@ def decode_or_share(
             return header, iter([frame])
         return header, frames_of(data, header, requested)
     return open_picture(data, requested, limits, is_quick=is_quick)
+
+
+def _needs_reduced_steps(header: Header, requested: Processing, limits: Limits) -> bool:
+    """Whether the steps keep within the limits only as the decoder of a large JPEG translates them."""
+    size = header.upright_size
+    return is_large_jpeg(header.kind, size, limits) and needs_translation(requested, size, large_jpeg_box(size))
 
 
 def _read(shared: BinaryIO) -> tuple[Image.Image, bool]:

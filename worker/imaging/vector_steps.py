@@ -13,6 +13,8 @@ from itertools import compress
 from PIL import Image
 
 from common.domain.processings.processing import Processing
+from common.domain.processings.reduced_decoding import large_vector_box
+from common.domain.processings.reduced_steps import on_reduced
 from common.domain.processings.vector_framing import split_at_drawing
 from common.domain.steps import Crop, Fit, Flip, Mirror, Redact, Resize, Rotate, Step
 from common.domain.steps.redact import BLUR, PIXELATE
@@ -72,14 +74,20 @@ class View:
         return math.floor(min(across)), math.floor(min(down)), math.ceil(max(across)), math.ceil(max(down))
 
 
-def draw_vector(draw: Callable[[View], Image.Image], size: Size, processing: Processing) -> Image.Image:
+def draw_vector(
+    draw: Callable[[View], Image.Image], size: Size, max_pixels: int, processing: Processing
+) -> Image.Image:
     """Returns the picture after all steps.
 
-    `draw` draws a view of the vector, which has that size.
+    `draw` draws a view of the vector, which has that size. A view of more than `max_pixels` is drawn smaller.
     """
     framing, rest = split_at_drawing(processing, size)
     draw = partial(_drawn_with_covers, draw)
     view = reduce(partial(_view_after, draw), framing.steps, View(size))
+    if view.size[0] * view.size[1] > max_pixels:
+        box = large_vector_box(view.size, max_pixels)
+        rest = on_reduced(rest, view.size, box, box).processing
+        view = view.resized(box)
     return carried_out(rest, draw(view), view.size)
 
 

@@ -14,6 +14,8 @@ from PIL import Image
 
 from common.domain.processings.cost import shared_mark_boxes
 from common.domain.processings.processing import Processing
+from common.domain.processings.reduced_decoding import large_jpeg_box
+from common.domain.processings.size_limits import is_large_jpeg
 from common.domain.steps import Redact, Resize, Watermark
 from common.errors import PictureRefused
 from common.formats import Format, Limits, Size
@@ -65,7 +67,7 @@ def _original(mark_id: UUID, data: bytes, limits: Limits, hides_faces: bool, box
 
 
 def _decoded(data: bytes, box: Size, limits: Limits, hides_faces: bool) -> tuple[Image.Image, Size]:
-    """Returns the mark, shrunk if it doesn't fit into the box, and its upright size in the file.
+    """Returns the mark, shrunk if it doesn't fit into the box, and the largest upright size that its file gives.
 
     A vector is drawn to fit.
     """
@@ -76,7 +78,9 @@ def _decoded(data: bytes, box: Size, limits: Limits, hides_faces: bool) -> tuple
     with damage_is_refused():
         header, frames = open_picture(data, shrunk, limits)
         frame = next(frames)
-    return frame.after(shrunk.applied_to(header.kind), header.upright_size), header.upright_size
+    size = header.upright_size
+    full_size = large_jpeg_box(size) if is_large_jpeg(header.kind, size, limits) else size
+    return frame.after(shrunk.applied_to(header.kind), size), full_size
 
 
 _remembered = lru_cache(maxsize=8)(_decoded)

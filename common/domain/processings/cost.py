@@ -19,12 +19,18 @@ from uuid import UUID
 from common.domain.processings.encoder_effort import LEVELS, LOSSLESS_MILLISECONDS, Effort, level_of
 from common.domain.processings.processing import Processing
 from common.domain.processings.quality import FULL_COLOUR_QUALITY, max_retries
-from common.domain.processings.reduced_decoding import possible_reduction, reduced_size, works_when_reduced
+from common.domain.processings.reduced_decoding import (
+    large_jpeg_box,
+    large_jpeg_reduction,
+    large_vector_box,
+    reduced_size,
+)
+from common.domain.processings.reduced_steps import on_reduced
 from common.domain.processings.vector_framing import split_at_drawing
 from common.domain.steps import Cost, Pad, Resize, Step, Trim, Watermark
 from common.domain.steps.arguments import MAX_SIDE
 from common.domain.steps.redact import redacts_faces, search_tiles
-from common.domain.steps.tracing import Move
+from common.domain.steps.tracing import Move, moves_of
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 from common.formats.kinds import DECODING_MILLISECONDS
@@ -50,7 +56,9 @@ _BYTES_PER_QUALITY_POINT = 0.1
 _DOUBLE_COST_MEGAPIXELS = 50
 # A JPEG can be decoded at a reduced size. Up to this many pixels, the estimate ignores that, and errs on the safe side.
 # Beyond, it must count the reduction, because it would otherwise refuse even a thumbnail of the JPEG.
-_LARGE_JPEG_PIXELS = Limits().pixels
+_LARGE_PIXELS = Limits().pixels
+# Beyond this many pixels, an animation's frames cost their format's `long_decoding_milliseconds`.
+_LONG_ANIMATION_PIXELS = Limits().total_pixels
 
 
 class _Expense(NamedTuple):
@@ -140,13 +148,20 @@ def _milliseconds_by_step(processing: Processing, input_format: Format, size: Si
     if input_format.is_drawn:
         framing, processing = split_at_drawing(processing, size)
         size = framing.size_after(size)  # a vector is drawn at this size
+        if size[0] * size[1] > _LARGE_PIXELS:
+            box = large_vector_box(size, _LARGE_PIXELS)
+            processing, size = _reduced_if_possible(processing, size, box, box)
 
     # The decoder still reads the whole file, so halving each side only halves the cost, and doesn't quarter it.
     reduction = _decoder_reduction(processing, input_format, size)
     decoding = input_format.traits.decoding_milliseconds * _weighted_megapixels(size) / reduction
-    moves = _moves_after_decoding(processing, size, reduction)
+    if reduction > 1:
+        processing, size = _reduced_if_possible(processing, size, reduced_size(size, reduction), large_jpeg_box(size))
+    moves = moves_of(processing.sizes(size), size)
     result_size = moves[-1].after if moves else size
     output_frames = processing.output_frames(input_format, frames)
+    if output_frames > 1:  # the frames that are left out are decoded too
+        decoding = _animation_decoding_milliseconds(input_format, size, frames) / output_frames
 
     per_frame = {_DECODING_KEY: decoding}
     per_frame |= _drawing_milliseconds(moves, decoding)
@@ -162,6 +177,14 @@ def _milliseconds_by_step(processing: Processing, input_format: Format, size: Si
     return total
 
 
+def _animation_decoding_milliseconds(kind: Format, size: Size, frames: int) -> float:
+    """Returns what it costs to decode all frames of an animation."""
+    early_frames = min(frames, _LONG_ANIMATION_PIXELS / (size[0] * size[1]))
+    early = early_frames * kind.traits.decoding_milliseconds
+    late = (frames - early_frames) * kind.traits.long_decoding_milliseconds
+    return (early + late) * _weighted_megapixels(size)
+
+
 def _retry_milliseconds(processing: Processing, output: Format, size: Size, frames: int, first_try: float) -> float:
     """Returns what it costs per frame when `max-bytes` tries a lower quality. `first_try` is a frame's whole cost."""
     if frames > 1:  # an animation's frames aren't kept, so a retry decodes and draws them again
@@ -172,20 +195,17 @@ def _retry_milliseconds(processing: Processing, output: Format, size: Size, fram
 def _decoder_reduction(processing: Processing, input_format: Format, size: Size) -> int:
     """Returns the factor by which the estimate assumes that the decoder shrinks each side."""
     width, height = size
-    if input_format is Format.JPEG and width * height > _LARGE_JPEG_PIXELS:
-        return possible_reduction(processing, size)
+    if input_format is Format.JPEG and width * height > _LARGE_PIXELS:
+        return large_jpeg_reduction(processing, size)
     return 1
 
 
-def _moves_after_decoding(processing: Processing, size: Size, reduction: int) -> list[Move]:
-    """Returns each step with the sizes that it works on, if the decoder has reduced the picture."""
-    moves = []
-    before = reduced_size(size, reduction)
-    for step, planned_size in processing.sizes(size):
-        after = before if works_when_reduced(step) else planned_size
-        moves.append(Move(step, before, after))
-        before = after
-    return moves
+def _reduced_if_possible(processing: Processing, size: Size, reduced: Size, box: Size) -> tuple[Processing, Size]:
+    """Returns the steps for the reduced picture and its size, unless they need the whole picture."""
+    try:
+        return on_reduced(processing, size, reduced, box).processing, reduced
+    except InvalidProcessing:  # `check_size` refuses them, unless the operator allows so many pixels
+        return processing, size
 
 
 def _drawing_milliseconds(moves: Sequence[Move], decoding: float) -> dict[str, float]:

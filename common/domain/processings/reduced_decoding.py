@@ -1,33 +1,58 @@
 """Decides by how much a JPEG can be reduced while it is decoded, for the gateway's checks and the worker's decoder.
 
 libjpeg can reduce a picture by 2, 4 or 8. That is the only way to decode a JPEG with more pixels than the limit.
+A vector that is too large is drawn at a reduced size likewise. reduced_steps.py translates the steps for both.
 """
 
+import math
+
 from common.domain.processings.processing import Processing
-from common.domain.steps import Fit, Grayscale, Redact, Resize, Step
-from common.formats import Size
+from common.domain.steps import Fit, Grayscale, Pixelate, Redact, Resize, Trim
+from common.formats import LEAST_REDUCTION, Size
 
 # A large JPEG that is reduced by more has fewer pixels than the search for faces looks at.
 _MAX_REDUCTION_FOR_FACES = 4
 
 
-def works_when_reduced(step: Step) -> bool:
-    """Whether the step can be done on a reduced picture, if a resize follows."""
-    return isinstance(step, Grayscale | Redact)
-
-
-def step_that_sets_the_size(processing: Processing) -> Step | None:
-    """Returns the first step that needs a certain number of the original's pixels."""
-    return next((step for step in processing.steps if not works_when_reduced(step)), None)
-
-
 def possible_reduction(processing: Processing, size: Size) -> int:
-    """Returns the largest reduction that the steps allow for an upright picture, or 1 if they need all its pixels."""
-    resize = step_that_sets_the_size(processing)
-    if not isinstance(resize, Resize):
-        return 1
-    reduction = reduction_for(size, resize.size_after(size), resize, margin=1)
-    return min(reduction, _MAX_REDUCTION_FOR_FACES) if processing.hides_faces else reduction
+    """Returns the largest reduction that loses nothing of the result, or 1 if that shows all the picture's detail.
+
+    `size` is that of the upright picture.
+    """
+    max_reduction = _MAX_REDUCTION_FOR_FACES if processing.hides_faces else 8
+    margin = 1
+    for step, after in processing.sizes(size):
+        if isinstance(step, Resize):
+            if reduction_for(size, after, step, margin=1) == 1:
+                return 1
+            # A close-up shows only a part, whose size isn't known yet.
+            reduction = LEAST_REDUCTION if step.zoom else reduction_for(size, after, step, margin)
+            return max(LEAST_REDUCTION, min(reduction, max_reduction))
+        if isinstance(step, Trim | Pixelate):  # What a trim leaves may be small, and blocks have whole pixels.
+            max_reduction = LEAST_REDUCTION
+        elif not isinstance(step, Grayscale | Redact):  # Edges are rounded to the reduced picture's pixels.
+            margin = 2
+        size = after
+    return 1
+
+
+def large_jpeg_reduction(processing: Processing, size: Size) -> int:
+    """Returns the reduction for an upright JPEG that has more pixels than the limit."""
+    return max(possible_reduction(processing, size), LEAST_REDUCTION)
+
+
+def large_jpeg_box(size: Size) -> Size:
+    """Returns the largest size at which a JPEG with more pixels than the limit is decoded."""
+    return reduced_size(size, LEAST_REDUCTION)
+
+
+def large_vector_box(size: Size, max_pixels: int) -> Size:
+    """Returns the size at which a vector is drawn if it would have more pixels than the limit.
+
+    That has a quarter of the limit, because drawing takes three times the memory of its result.
+    """
+    scale = math.sqrt(max_pixels / LEAST_REDUCTION**2 / (size[0] * size[1]))
+    return max(1, int(size[0] * scale)), max(1, int(size[1] * scale))
 
 
 def reduction_for(size: Size, target: Size, resize: Resize, margin: int) -> int:

@@ -71,8 +71,12 @@ def test_only_the_crop_of_a_poster_is_drawn_and_it_is_sharp():
     poster = pdf(page("1 0 0 rg 0 0 7500 14400 re f", (14400, 14400)))
     image = drawn(poster, "crop:20x20+9990+9000|resize:1000").convert("RGB")
     assert sorted(image.getcolors()) == [(500_000, RED), (500_000, WHITE)]
-    code, detail = refusal(poster)
-    assert (code, "Begin with a resize" in detail) == (FailureCode.LIMIT_EXCEEDED, True)
+
+
+def test_a_poster_with_too_many_pixels_is_drawn_smaller():
+    poster = pdf(page("1 0 0 rg 0 0 7200 14400 re f", (14400, 14400)))
+    image = drawn(poster, "blur:1|crop:9600x4800+4800+0|resize:40").convert("RGB")
+    assert (image.size, corners(image)) == ((40, 20), [RED, WHITE, RED, WHITE])
 
 
 def test_each_page_has_its_own_size_and_fails_alone():

@@ -69,10 +69,22 @@ def test_a_large_drawing_is_cleaned_embedded_and_a_watermark(drawn, rendered):
     assert RED in colours(drawn(svg(""), f"resize:40|watermark:{uuid4()}:center:0.5", large(*A4)))
 
 
-@pytest.mark.parametrize("steps", ["format:png", "rotate:90", "blur:1|resize:99", "trim|resize:99", "resize:16000"])
-def test_the_limit_applies_to_what_is_drawn(steps):
+@pytest.mark.parametrize(
+    ("steps", "size"),
+    [
+        ("format:png", (4793, 3389)),
+        ("rotate:90", (3389, 4793)),
+        ("blur:1|resize:99", (99, 70)),
+        ("trim|resize:99", (99, 70)),
+    ],
+)
+def test_a_drawing_with_too_many_pixels_is_drawn_smaller(steps, size):
+    assert check_size(parse(steps), Format.SVG, A4, 1, Limits()) == size
+
+
+def test_the_limit_applies_to_a_named_size():
     with pytest.raises(InvalidProcessing, match="megapixels"):
-        check_size(parse(steps), Format.SVG, A4, 1, Limits())
+        check_size(parse("resize:16000"), Format.SVG, A4, 1, Limits())
 
 
 @pytest.mark.parametrize("steps", ["format:svg", "flip|crop:7000x7000+0+0|resize:99"])

@@ -56,6 +56,7 @@ class Drawing:
         lettering = _Lettering()
         root = read_document(data, limits, lambda embedded: _for_resvg(embedded, limits, lettering).encode())
         self._size = size
+        self._max_pixels = limits.pixels
         scale = _set_size(root, size)
         text = _for_resvg(root, limits, lettering)
         self._filters = FilterCost(root, scale) if root.find(".//filter") is not None else None
@@ -69,7 +70,7 @@ class Drawing:
 
         Raises PictureRefused.
         """
-        return draw_vector(self._drawn, self._size, processing)
+        return draw_vector(self._drawn, self._size, self._max_pixels, processing)
 
     def _drawn(self, view: View) -> Image.Image:
         """Draws the view, on a larger canvas if its filters need one.
