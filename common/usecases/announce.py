@@ -11,8 +11,8 @@ from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, LOST_NOTIFI
 from common.ports import Ports
 
 
-async def announce(ports: Ports, job: Job) -> None:
-    """Updates the cache and wakes readers.
+async def announce(ports: Ports, job: Job) -> Image | None:
+    """Updates the cache and wakes readers. Returns the image as it is now, if it has cached that.
 
     Call this after every change that a reader can see, with the job that has changed.
 
@@ -20,10 +20,10 @@ async def announce(ports: Ports, job: Job) -> None:
     changes.
     """
     # Renditions that only a link asked for aren't cached.
-    if job.rendition.asked_by is not AskedBy.LINK:
-        await _update_cache(ports, job)
+    image = None if job.rendition.asked_by is AskedBy.LINK else await _update_cache(ports, job)
     if job.state.has_outcome:
         await notify(ports, job.image_id)
+    return image
 
 
 async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
@@ -66,7 +66,7 @@ async def notify(ports: Ports, image_id: UUID) -> None:
         log.debug("waiting readers not notified", reason=error.reason)
 
 
-async def _update_cache(ports: Ports, job: Job) -> None:
+async def _update_cache(ports: Ports, job: Job) -> Image | None:
     try:
         seen = image_of([job]) if job.shows_whole_image else await ports.images.get(job.image_id)
         if seen is not None:
@@ -74,3 +74,5 @@ async def _update_cache(ports: Ports, job: Job) -> None:
     except Unavailable as error:
         CACHE_LOST_INVALIDATIONS.inc()
         log.debug("cache not updated", reason=error.reason)
+        return None
+    return seen

@@ -2,10 +2,17 @@
 
 from uuid import UUID
 
+from common.domain.images.image import Image
+from common.domain.images.rendition import DelayCode
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.retry_jobs import end_pauses
+
+
+def has_waiting_remake(image: Image) -> bool:
+    """Whether `resume_remakes` has anything to do. It saves a query if the image has just been read."""
+    return any(each.delay and each.delay.code is DelayCode.OTHER_RENDITION for each in image.renditions)
 
 
 async def resume_remakes(ports: Ports, image_id: UUID) -> None:

@@ -17,7 +17,7 @@ from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_job_deleted
-from common.usecases.resume_remakes import resume_remakes
+from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
 from worker.jobs.completions import Completions
 from worker.jobs.end_remake import fail_remake
 from worker.jobs.fitness import Fitness
@@ -71,8 +71,8 @@ async def announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
         TURNAROUND_SECONDS.labels(rendition.status).observe(ended.job.age_seconds)
 
     await announce_images(ports, ended.affected)
-    await announce(ports, ended.job)
-    if ended.job.has_others:
+    image = await announce(ports, ended.job)
+    if ended.job.has_others and (image is None or has_waiting_remake(image)):
         await resume_remakes(ports, ended.job.image_id)
 
 

@@ -1,12 +1,12 @@
 """Finds the next images that may be queued or processing, however large the backlog is.
 
-Each query reads an index in the list's order. The list's conditions still decide.
+Waiting jobs are read from an index in the list's order. The list's conditions still decide.
 """
 
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, FromClause, Select, Text, bindparam, literal_column, select, text
+from sqlalchemy import FromClause, Select, Text, bindparam, literal_column, select, text
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.paging import Paging, written_out
@@ -28,14 +28,14 @@ async def next_candidates(
 ) -> tuple[list[UUID], UUID | None]:
     """Returns up to `paging.limit` ids, and the next call's `before` if more may follow."""
     if status is ImageStatus.QUEUED:
-        queries = [_next_ids(RENDITIONS, paging).where(_IS_QUEUED)]
+        found = []
+        next_ids = _next_ids(RENDITIONS, paging).where(_IS_QUEUED)
     else:
-        queries = [_running(paging), _next_ids(PARTLY_ENDED, paging)]
+        found = await _running_ids(connection, paging)
+        next_ids = _next_ids(PARTLY_ENDED, paging)
+    found += await connection.scalars(next_ids.limit(written_out(paging.limit)), paging.parameters)
 
-    found: list[UUID] = []
-    for query in queries:
-        found += await connection.scalars(query.limit(written_out(paging.limit)), paging.parameters)
-    # An image may be found several times. Its repeats count, so that no query's last row lies before the cut.
+    # An image may be found several times. Its repeats count, so that the cut never lies beyond the last row read.
     ids = sorted(found, reverse=not paging.oldest_first)[: paging.limit]
     return ids, ids[-1] if len(ids) == paging.limit else None
 
@@ -50,11 +50,13 @@ def _next_ids(table: FromClause, paging: Paging) -> Select[Any]:
     return ids.where(table.c.owner == LeadingKey(_OF_OWNER)).order_by(None).order_by(in_order)
 
 
-def _running(paging: Paging) -> Select[Any]:
-    """Sorts all running jobs, which are only as many as the workers can hold."""
-    is_running: ColumnElement[bool] = _R.state == LeadingKey(literal_column(f"'{State.RUNNING}'"))
+async def _running_ids(connection: AsyncConnection, paging: Paging) -> list[UUID]:
+    """Reads all running jobs, which are only as many as the workers can hold. Returns their images past `before`."""
+    is_running = _R.state == LeadingKey(literal_column(f"'{State.RUNNING}'"))
     jobs = select(_R.image_id).select_from(InIndexOrder(RENDITIONS)).where(HAS_JOB, is_running)
     if paging.owner is not None:
         jobs = jobs.where(unindexed(_R.owner == _OF_OWNER))
-    running = jobs.order_by(IndexColumns(_R.state, _R.id)).cte("running").prefix_with("MATERIALIZED")
-    return paging.order.applied(select(running.c.image_id), running.c.image_id)
+    if paging.before is not None:
+        is_past = _R.image_id > paging.before if paging.oldest_first else _R.image_id < paging.before
+        jobs = jobs.where(unindexed(is_past))
+    return list(await connection.scalars(jobs.order_by(IndexColumns(_R.state, _R.id)), paging.parameters))

@@ -25,8 +25,9 @@ _EARLIER = select(_RARE.c.id).where(HAS_FORMER_KEY)
 _R = RENDITIONS.c
 # An image with the status has at least one such rendition.
 # Without the order of the partial index, PostgreSQL would count many of them by reading the table from its start.
+# The state stands twice, because PostgreSQL drops a column with a single value from the order.
 _BY_STATUS = {
-    ImageStatus.UPLOADED: select(_R.image_id).where(is_in(State.NEW)).order_by(_R.state),
+    ImageStatus.UPLOADED: select(_R.image_id).where(is_in(State.NEW, State.NEW)).order_by(_R.state),
     ImageStatus.FAILED: select(_R.image_id).where(HAS_FAILED).order_by(_R.id),
 }
 
