@@ -122,7 +122,7 @@ class JobStore(Protocol):
     async def release(
         self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None
     ) -> list[Job]:
-        """Undoes claims whose worker hasn't begun: the attempts don't count.
+        """Undoes claims of one image's jobs whose worker hasn't begun: the attempts don't count.
 
         Sets the status to `queued`, due after `due_in`.
         `error`: why the worker can't do them, if that is so. Returns the rows that it changed.

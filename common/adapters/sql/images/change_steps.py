@@ -12,8 +12,8 @@ from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.events.log import inserting_invalidation, invalidation_row
 from common.adapters.sql.images.conversions import label_columns, to_images
 from common.adapters.sql.images.hidden_files import FORBIDDING_ID, file_parameters
-from common.adapters.sql.images.image_keys import LOCKING_KEYS
-from common.adapters.sql.images.rows import locking, selecting_image, telling_jobs
+from common.adapters.sql.images.locks import LOCKING_KEYS, key_names, locking, selecting_keys
+from common.adapters.sql.images.rows import selecting_image, telling_jobs
 from common.adapters.sql.images.tables import IMAGES, KEYS, RENDITIONS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY, WANTS_KEY, WENT_ALONG, is_owned_by
 from common.adapters.sql.images.trashed_files import FORGETTING_TRASHED, at_key, remembering_trashed, trashed_rows
@@ -46,7 +46,7 @@ _OTHERS = (
 
 
 class LockedImage(NamedTuple):
-    """`now` is the database's time. `holds_keys`: the keys that the image has and wants are locked too."""
+    """`now` is the database's time. `holds_keys`: the keys of the image and its versions are locked too."""
 
     image: Image
     now: datetime
@@ -57,10 +57,11 @@ class ChangeSteps:
     def __init__(self, db: Database) -> None:
         self._is_postgres = db.is_postgres
         is_it = _C.id == OF_IMAGE
-        self._reading_keys = db.prepared(select(_C.owner, _C.key, _C.trashed_key, _C.wanted_key).where(is_it))
+        self._reading_keys = db.prepared(selecting_keys(is_it))
         self._locking_keys = db.prepared(LOCKING_KEYS)
         now = type_coerce(db.current_time(), UtcDateTime()).label("now")
-        self._locking = db.prepared(locking(select(_C.owner, now).where(is_it, ~_C.deleted)))
+        row = selecting_keys(is_it) if db.is_postgres else select(_C.owner).where(is_it)
+        self._locking = db.prepared(locking(row.add_columns(now).where(~_C.deleted)))
         self._reading = db.prepared(selecting_image(is_postgres=db.is_postgres))
         others = type_coerce(_OTHERS, Integer).label("others")
         self._finding_others = db.prepared(select(others, FORBIDDING_ID.label("hidden_id")))
@@ -83,22 +84,23 @@ class ChangeSteps:
     ) -> Steps[LockedImage | None]:
         """Locks an image, but not its renditions. Returns None if the owner has no such image.
 
-        `with_keys`: it first locks the keys that the image may free, and `new_key`. If the image gets another key
+        `with_keys`: it first locks the keys of the image and its versions, and `new_key`. If the image gets another key
         between the two locks, `holds_keys` is false, and the caller has to begin a new transaction.
         """
-        of_image = {"of_image": image_id}
-        locked_keys: set[str] = set()
-        if with_keys and self._is_postgres:
-            locked_keys = yield from self._lock_keys(image_id, new_key)
+        locked_keys = (yield from self._lock_keys(image_id, new_key)) if with_keys else set()
+        return (yield from self.lock_image(image_id, owner, locked_keys))
 
+    def lock_image(self, image_id: UUID, owner: str | None, locked_keys: set[str]) -> Steps[LockedImage | None]:
+        """Does the second half of `lock`. `locked_keys` has the `key_names` that the transaction has locked."""
+        of_image = {"of_image": image_id}
         rows = yield self._locking, of_image
         if not rows or owner not in (None, rows[0]["owner"]):
             return None
         [image] = to_images((yield self._reading, of_image))
 
-        its_keys = {image_keys.own_key(image), image.wanted_key} - {None}
         # SQLite has one writer at a time.
-        return LockedImage(image, rows[0]["now"], holds_keys=not self._is_postgres or its_keys <= locked_keys)
+        holds_keys = not self._is_postgres or key_names(rows) <= locked_keys
+        return LockedImage(image, rows[0]["now"], holds_keys)
 
     def concerns_others(self, image: Image, changed: Image) -> Steps[bool]:
         """Returns whether the change may concern a key's holder, a replacement, an earlier version or a hidden file.
@@ -141,11 +143,12 @@ class ChangeSteps:
             yield self._forgetting_trashed, at_key(image.owner, key)
 
     def _lock_keys(self, image_id: UUID, new_key: str | None) -> Steps[set[str]]:
-        rows = yield self._reading_keys, {"of_image": image_id}
-        if not rows:
+        if not self._is_postgres:
             return set()
-        [row] = rows
-        keys = {key for key in (row["key"], row["trashed_key"], row["wanted_key"], new_key) if key}
-        if keys:
-            yield self._locking_keys, {"of_names": [f"{row['owner']} {key}" for key in keys]}
-        return keys
+        rows = yield self._reading_keys, {"of_image": image_id}
+        names = key_names(rows)
+        if rows and new_key:
+            names.add(f"{rows[0]['owner']} {new_key}")
+        if names:
+            yield self._locking_keys, {"of_names": list(names)}
+        return names

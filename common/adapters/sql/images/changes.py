@@ -2,7 +2,7 @@
 
 common/domain/images/key_moves.py decides about the keys.
 
-The locks follow the order in image_keys.py: the keys, the image, the holder, and then earlier versions.
+locks.py has the order of locks.
 """
 
 from collections.abc import Container

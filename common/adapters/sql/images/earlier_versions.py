@@ -15,7 +15,8 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidations
 from common.adapters.sql.images.conversions import to_upload
 from common.adapters.sql.images.hidden_files import HAS_HIDDEN_FILE
-from common.adapters.sql.images.rows import locking, set_columns
+from common.adapters.sql.images.locks import locking
+from common.adapters.sql.images.rows import set_columns
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY, HAS_OTHER_KEY, other_key, trashed_with
 from common.adapters.sql.images.trashed_work import resume_work, set_aside_work

@@ -7,8 +7,7 @@ image that waits for the key, which it names in `wanted_key`. This module guaran
 - A replacement gets the key only once it has completed. Of two uploads, the one that was accepted later keeps it.
 - When a key passes on, the same transaction writes the event that tells caches to forget its picture.
 
-To avoid deadlocks, every transaction locks in this order: the key, the image that is to get it, the holder, and last
-the record of what was found at a source's origin. An image's renditions come after the image.
+locks.py has the order of locks.
 """
 
 from datetime import datetime
@@ -16,7 +15,7 @@ from functools import cached_property
 from typing import Any, NamedTuple, cast
 from uuid import UUID
 
-from sqlalchemy import ARRAY, Text, Update, bindparam, func, or_, select, union, update
+from sqlalchemy import Text, Update, bindparam, func, or_, select, union, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import first_as, first_or_none
@@ -34,15 +33,8 @@ from common.adapters.sql.images.earlier_versions import read_versions
 from common.adapters.sql.images.hidden_files import find_hidden
 from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.joint_status import joint_status_is
-from common.adapters.sql.images.rows import (
-    changed_image,
-    discard,
-    locked_image,
-    locking,
-    read_image,
-    read_images,
-    selecting_job,
-)
+from common.adapters.sql.images.locks import lock_key, locking
+from common.adapters.sql.images.rows import changed_image, discard, locked_image, read_image, read_images, selecting_job
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH, IS_COPY, RENDITIONS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY, WANTS_KEY, is_owned_by, trashed_with
 from common.adapters.sql.images.version_windows import give_window_to_versions, share_window
@@ -59,19 +51,9 @@ from common.ports.job_store import EndedJob
 
 _C = IMAGES.c
 _R = RENDITIONS.c
-# For PostgreSQL's advisory locks: any number that nothing else in the database uses.
-_KEY_LOCK = 7_240_117
 # The jobs whose end can't pass a key on: all but those that a replacement's upload asked for.
 IS_PLAIN = ~_R.is_check & or_(_R.asked_by != AskedBy.UPLOAD, of_image(_C.replaces).is_(None))
 
-_LOCKING_KEY = select(func.pg_advisory_xact_lock(_KEY_LOCK, func.hashtext(bindparam("of_name", type_=Text))))
-_LOCK_NUMBERS = (
-    select(func.hashtext(func.unnest(bindparam("of_names", type_=ARRAY(Text)))).label("number"))
-    .order_by("number")
-    .subquery()
-)
-# For PostgreSQL. Each name is an owner, a space and a key. The locks are taken in one order, to avoid a deadlock.
-LOCKING_KEYS = select(func.pg_advisory_xact_lock(_KEY_LOCK, _LOCK_NUMBERS.c.number).label("lock"))
 _LOCKING_HOLDER = locking(
     select(_C.id).where(_C.key == bindparam("of_key"), _C.owner == bindparam("of_owner"), ~_C.deleted)
 )
@@ -211,7 +193,7 @@ async def lock_holder(db: Database, connection: AsyncConnection, owner: str, key
     """
     if key is None:
         return None
-    await _lock_key(db, connection, owner, key)
+    await lock_key(db, connection, owner, key)
     holder_id = await connection.scalar(_LOCKING_HOLDER, {"of_owner": owner, "of_key": key})
     return None if holder_id is None else await read_image(connection, holder_id)
 
@@ -336,7 +318,7 @@ async def _lock_replacement(db: Database, connection: AsyncConnection, image_id:
     """Locks the key that an image waits for, and then the image."""
     wanted = (await connection.execute(select(_C.owner, _C.wanted_key).where(_C.id == image_id))).one_or_none()
     if wanted is not None and wanted.wanted_key is not None:
-        await _lock_key(db, connection, wanted.owner, wanted.wanted_key)
+        await lock_key(db, connection, wanted.owner, wanted.wanted_key)
     await connection.execute(locking(select(_C.id).where(_C.id == image_id)))
 
 
@@ -437,8 +419,3 @@ async def _set_key(
     db: Database, connection: AsyncConnection, image_id: UUID, key: str | None, **columns: object
 ) -> Image:
     return await changed_image(db, connection, image_id, {"key": key, "wanted_key": None, **columns})
-
-
-async def _lock_key(db: Database, connection: AsyncConnection, owner: str, key: str) -> None:
-    if db.is_postgres:  # SQLite has one writer at a time
-        await connection.execute(_LOCKING_KEY, {"of_name": f"{owner} {key}"})

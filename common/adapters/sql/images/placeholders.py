@@ -5,14 +5,16 @@ See common/domain/sources/variant.py.
 
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 from uuid import UUID
 
-from sqlalchemy import Update, func, select, update
+from sqlalchemy import Update, bindparam, func, select, update
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.images.conversions import placeholder_columns, to_images
+from common.adapters.sql.images.locks import locking_free
 from common.adapters.sql.images.rows import selecting_image, telling_jobs
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.states import OF_IMAGE
@@ -31,6 +33,8 @@ class PlaceholderLender:
     def __init__(self, database: Database) -> None:
         self._db = database
         self._lending = {is_whole: database.prepared(_lending(is_whole=is_whole)) for is_whole in (False, True)}
+        image_ids = bindparam("of_images", type_=_I.id.type, expanding=True)
+        self._locking_free = database.prepared(locking_free(select(_I.id).where(_I.id.in_(image_ids))))
         self._telling_jobs = database.prepared(telling_jobs(database))
         self._selecting = database.prepared(selecting_image(is_postgres=database.is_postgres))
 
@@ -53,19 +57,32 @@ class PlaceholderLender:
 
     async def lend_all(self, pictures: Mapping[UUID, tuple[bool, Rendered]], *, durable: bool) -> list[Image]:
         """Gives each image its picture's placeholder where it needs one, and returns the images that took it."""
+        images: list[Image] = []
+        waiting = set(pictures)
+        # locks.py says why only a single image may be waited for.
+        if len(pictures) > 1:
+            free_ids, images = await self._db.run(partial(self._lend_to_free, pictures), durable=durable)
+            waiting -= free_ids
+        for image_id in sorted(waiting):
+            images += await self._db.run(partial(self._lend_to, image_id, pictures[image_id]), durable=durable)
+        return images
 
-        def script() -> Steps[list[Image]]:
-            images = []
-            # Locking in a fixed order avoids deadlocks.
-            for image_id, (is_whole, picture) in sorted(pictures.items()):
-                image = {"of_image": image_id}
-                placeholder = placeholder_columns(picture.color, picture.thumbhash, is_final=is_whole)
-                if (yield self._lending[is_whole], image | placeholder):
-                    yield self._telling_jobs, image
-                    images += to_images((yield self._selecting, image))
-            return images
+    def _lend_to_free(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> Steps[tuple[set[UUID], list[Image]]]:
+        """Returns the ids of the images that nobody else had locked, and those of them that took a placeholder."""
+        free_ids = {row["id"] for row in (yield self._locking_free, {"of_images": list(pictures)})}
+        images: list[Image] = []
+        for image_id in sorted(free_ids):
+            images += yield from self._lend_to(image_id, pictures[image_id])
+        return free_ids, images
 
-        return await self._db.run(script, durable=durable)
+    def _lend_to(self, image_id: UUID, lent: tuple[bool, Rendered]) -> Steps[list[Image]]:
+        is_whole, picture = lent
+        image = {"of_image": image_id}
+        placeholder = placeholder_columns(picture.color, picture.thumbhash, is_final=is_whole)
+        if not (yield self._lending[is_whole], image | placeholder):
+            return []
+        yield self._telling_jobs, image
+        return to_images((yield self._selecting, image))
 
 
 def _lending(*, is_whole: bool) -> Update:

@@ -24,8 +24,9 @@ from common.adapters.sql.images.conversions import (
     to_upload,
 )
 from common.adapters.sql.images.deletions import deletion_rows, inserting_deletions
+from common.adapters.sql.images.locks import locking
 from common.adapters.sql.images.owner_limits import QuotaCheck
-from common.adapters.sql.images.rows import locking, telling_jobs
+from common.adapters.sql.images.rows import telling_jobs
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, RETIRED_RESULTS, UPLOAD_FIRST
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
 from common.adapters.sql.jobs.states import IS_READY, JOB_ID, NO_ERRORS, NO_JOB, NOT_QUARANTINED, OF_IMAGE, State

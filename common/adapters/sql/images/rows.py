@@ -1,8 +1,6 @@
 """Reads, locks, changes and deletes the rows of images, inside the caller's transaction.
 
-Several stores share these. To avoid deadlocks, everybody locks in this order: the key, the image, and its renditions
-in the order UPLOAD_FIRST. Whoever changes an image, adds or retries a rendition, or deletes one, locks the image.
-A worker's ordinary statements lock only renditions.
+Several stores share these. locks.py has the order of locks.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -21,6 +19,7 @@ from common.adapters.sql.events.log import write_invalidation, write_invalidatio
 from common.adapters.sql.images.conversions import new_rendition_row, to_image, to_images, to_jobs, to_upload
 from common.adapters.sql.images.deletions import deletion_rows, inserting_deletions
 from common.adapters.sql.images.joins import of_image, select_images, select_jobs
+from common.adapters.sql.images.locks import locking
 from common.adapters.sql.images.tables import IMAGES, KEYS, RENDITIONS, UPLOAD_FIRST
 from common.adapters.sql.images.trashed_files import FORGETTING_TRASHED, at_key
 from common.adapters.sql.index_order import unindexed
@@ -88,11 +87,6 @@ async def whole_images(connection: AsyncConnection, image_rows: Iterable[Row]) -
     It reads each image again, because that and its renditions must be seen at the same moment.
     """
     return await read_images(connection, [row["id"] for row in image_rows])
-
-
-def locking(images: Select[Any]) -> Select[Any]:
-    """Locks the selected images. Unlike FOR UPDATE, this lock lets the check of a rendition's foreign key pass."""
-    return images.with_for_update(key_share=True)
 
 
 async def locked_image(connection: AsyncConnection, is_chosen: ColumnElement[bool]) -> Image | None:

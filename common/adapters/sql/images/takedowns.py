@@ -1,6 +1,6 @@
 """Takes a file down: records it among the hidden files, and ends every image that has it.
 
-The locks follow the order in image_keys.py. All keys are locked at once, and before any image.
+locks.py has the order of locks.
 """
 
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import follow
 from common.adapters.sql.images.change_steps import ChangeSteps, LockedImage
 from common.adapters.sql.images.changes import ImageChanger
-from common.adapters.sql.images.image_keys import LOCKING_KEYS
+from common.adapters.sql.images.locks import LOCKING_KEYS, LOCKING_TAKEDOWNS, key_names, selecting_keys
 from common.adapters.sql.images.rows import discard
 from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IS_COPY, RENDITIONS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY, is_owned_by
@@ -79,16 +79,19 @@ class Takedowns:
         )
 
     async def _end_images(self, connection: AsyncConnection, image_ids: Sequence[UUID]) -> list[Image]:
+        names: set[str] = set()
         if self._db.is_postgres:  # SQLite has one writer at a time
-            rows = await connection.execute(select(_C.owner, _C.key, _C.wanted_key).where(_C.id.in_(image_ids)))
-            names = [f"{owner} {key or wanted_key}" for owner, key, wanted_key in rows if key or wanted_key]
-            await connection.execute(LOCKING_KEYS, {"of_names": names})
+            await connection.execute(LOCKING_TAKEDOWNS)
+            names = key_names((await connection.execute(selecting_keys(_C.id.in_(image_ids)))).mappings())
+            await connection.execute(LOCKING_KEYS, {"of_names": list(names)})
 
         ended: list[Image] = []
         for image_id in image_ids:
-            locked = await follow(connection, self._steps.lock(image_id, None, with_keys=True))
-            # An image that has got another key just now is left to the next round.
-            if locked and locked.holds_keys and not locked.image.is_trashed:
+            locked = await follow(connection, self._steps.lock_image(image_id, None, names))
+            if locked and not locked.holds_keys:
+                # It has got another key just now. Only the next round can lock that, and wait for further images.
+                break
+            if locked and not locked.image.is_trashed:
                 ended += await self._end(connection, locked)
         return ended
 

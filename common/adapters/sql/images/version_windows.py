@@ -9,7 +9,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidations
 from common.adapters.sql.images.conversions import to_upload
-from common.adapters.sql.images.rows import locking, set_columns
+from common.adapters.sql.images.locks import locking
+from common.adapters.sql.images.rows import set_columns
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY, WANTS_KEY, WENT_ALONG, is_owned_by
 from common.domain.images.image import Upload

@@ -34,7 +34,7 @@ async def cancel(db: Database, job_ids: Sequence[UUID]) -> list[Job]:
         # If one statement ended several jobs of an image, PostgreSQL would write the image's event for each.
         for ids in zip_longest(*by_image.values()):
             jobs += await change_jobs_in(db, connection, cancelling.where(_C.id.in_(list(filter(None, ids)))))
-    # Waits for locked rows one by one, because a replacement locks two images in an order of its own.
-    for job_id in set(job_ids).difference(*by_image.values()):
+    # Waits for locked rows one by one, as images/locks.py requires.
+    for job_id in sorted(set(job_ids).difference(*by_image.values())):
         jobs += await change_jobs(db, cancelling.where(_C.id == job_id))
     return jobs

@@ -12,14 +12,14 @@ from datetime import timedelta
 from functools import cache, cached_property
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Update, case, select, true, tuple_, update
+from sqlalchemy import ColumnElement, Update, case, true, tuple_, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement, Steps
 from common.adapters.sql.images.image_keys import IS_PLAIN, end_replacement_job
 from common.adapters.sql.images.placeholders import PlaceholderLender
-from common.adapters.sql.images.rows import locked_renditions, locking
-from common.adapters.sql.images.tables import IMAGES, RENDITIONS
+from common.adapters.sql.images.rows import locked_renditions
+from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs import scheduler
 from common.adapters.sql.jobs.cancel import cancel
@@ -33,9 +33,9 @@ from common.adapters.sql.jobs.claim import (
     trading_turns,
 )
 from common.adapters.sql.jobs.complete import batch_parameters, completing_batch
-from common.adapters.sql.jobs.job_change import ChangedJob, JobChange, change_jobs, change_jobs_in
+from common.adapters.sql.jobs.job_change import ChangedJob, JobChange, change_jobs
+from common.adapters.sql.jobs.retry import retry_failed
 from common.adapters.sql.jobs.states import (
-    HAS_FAILED,
     IS_RUNNING,
     NO_JOB,
     State,
@@ -47,7 +47,6 @@ from common.adapters.sql.jobs.states import (
     is_in,
     new_version,
     new_version_where,
-    retrying,
 )
 from common.domain.images.rendition import Cause, Failure, Result
 from common.domain.jobs.job import Account, Job
@@ -178,14 +177,7 @@ class SqlJobStore:
         return await cancel(self._db, job_ids)
 
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
-        has_failed = _C.id.in_(job_ids) & unindexed(HAS_FAILED)
-        async with self._db.transaction() as connection:
-            image_ids = (await connection.scalars(select(_C.image_id).where(has_failed))).all()
-            await connection.execute(
-                locking(select(IMAGES.c.id).where(IMAGES.c.id.in_(image_ids)).order_by(IMAGES.c.id))
-            )
-            chosen = locked_renditions(self._db, has_failed, unindexed(_C.image_id.in_(image_ids)))
-            return await change_jobs_in(self._db, connection, retrying(self._db, chosen))
+        return await retry_failed(self._db, job_ids)
 
     async def _update(self, statement: Update) -> Job | None:
         changed = await change_jobs(self._db, statement)
