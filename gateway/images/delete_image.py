@@ -27,7 +27,7 @@ from common.usecases.announce import announce_images
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.finish_deletion import GRACE, finish_deletion
 from common.usecases.record_action import record_image_action
-from common.usecases.resume_remakes import resume_remakes
+from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.check_watermarks import check_marks
 from gateway.images.copy_files import discard_copy
@@ -100,4 +100,5 @@ async def delete_rendition(ports: Ports, image_id: UUID, name: str, policy: Rend
     if (edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, freeable))) is None:
         raise NoSuchRendition
     await announce_images(ports, [edit.image])
-    await resume_remakes(ports, image_id)
+    if has_waiting_remake(edit.image):
+        await resume_remakes(ports, image_id)

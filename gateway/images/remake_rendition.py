@@ -20,7 +20,7 @@ from common.usecases.announce import announce_images
 from common.usecases.fetch_file import is_lost, matches_checksum
 from common.usecases.free_results import can_be_made_again
 from common.usecases.publish_job import FIRST_DISPATCH, publish
-from common.usecases.resume_remakes import resume_remakes
+from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
 from gateway.images.add_rendition import RenditionPolicy, add_named_rendition, check_with_marks, further_rendition
 from gateway.images.check_watermarks import keep_marks
 from gateway.images.copy_files import is_stored, keep_original
@@ -146,5 +146,6 @@ async def _edit(
         raise ImageNotFound
     if edit.has_changed:
         await announce_images(ports, [edit.image])
-        await resume_remakes(ports, image_id)
+        if has_waiting_remake(edit.image):
+            await resume_remakes(ports, image_id)
     return edit

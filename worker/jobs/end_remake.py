@@ -24,7 +24,7 @@ from common.ports.blob_store import Bucket
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import is_lost, stored_sha256
 from common.usecases.free_results import can_be_made_again
-from common.usecases.resume_remakes import resume_remakes
+from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
 
 
 async def complete_remake(ports: Ports, tally: Tally, job: Job, result: Result, today: RenderLimits) -> None:
@@ -147,7 +147,7 @@ async def _report_end(ports: Ports, edit: ImageEdit | None, outcome: str) -> Non
     changed = [edit.image] if edit and _has_changed(edit) else []
     PROCESSED.labels(outcome if changed else "fenced").inc()
     await announce_images(ports, changed)
-    for image in changed:
+    for image in filter(has_waiting_remake, changed):
         await resume_remakes(ports, image.id)
 
 
