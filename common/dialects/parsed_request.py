@@ -38,7 +38,7 @@ class ParsedRequest:
     """A URL's request for a picture, which the picture's source allows.
 
     Attributes:
-        version: The URL's cache buster: `v`, `cb`, a time, or an address's query that the origin doesn't get.
+        version: The URL's cache buster: `v`, `cb`, or an address's query that the origin doesn't get.
         mark_paths: The file of each watermark in `options.marks`.
         fallback: The request for the picture that is shown if this one is missing.
         lifts: The places whose hiding steps a signed URL turns off or replaces.

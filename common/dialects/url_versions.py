@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterable
 
-from common.dialects.imgix.times import time_in
 from common.domain.sources.source import SourcePath
 from common.domain.sources.source_addresses import query_of
 
@@ -12,8 +11,7 @@ _CACHEBUSTER = re.compile(r"/(?:cb|cachebuster)(?::|%3A)([^/]+)")  # `/cb:2` in 
 
 
 def versions_in_query(query: str) -> list[str]:
-    """Returns the values of `v` and `cb`, and the times."""
-    return [*_VERSION.findall(query), *filter(None, map(time_in, query.split("&")))]
+    return _VERSION.findall(query)
 
 
 def version_of_address_url(path: str, query: str, file: SourcePath, address: str, *, is_signed: bool) -> str:

@@ -1,4 +1,7 @@
-"""Recognises the times that galleries and editors append to a URL to get past caches, as in `t=1736089200`."""
+"""Recognises the times that galleries and editors append to a URL to get past caches, as in `t=1736089200`.
+
+Such a time is no version. Many pages append a new one at every view, and each version costs a request to the origin.
+"""
 
 import re
 from urllib.parse import unquote_plus

@@ -22,7 +22,7 @@ _ADDRESS = re.compile(r"https?(?:(://)|(?::|%3A)%2F%2F)", re.IGNORECASE)
 class Signing(NamedTuple):
     """Whether and how a URL is signed.
 
-    `query` is what the signature covers, with `&` for `&amp;` and for a second `?`.
+    `query` is what the signature covers, with `&` for `&amp;`.
     `token`: the source's `imgix_token`, if the signature is imgix's.
     """
 
@@ -52,7 +52,8 @@ def read_signing(source: Source, within: str, query: str, link_keys: tuple[bytes
     if not _has_signature(query):
         return Signing(query)
     signing = _verified(source, within, query, link_keys)
-    return signing._replace(query=with_plain_separators(signing.query))
+    # A signed `?` belongs to its value. Otherwise a visitor's caption `Hi?blur=0` would undo the application's blur.
+    return signing._replace(query=unescaped(signing.query).replace("?", "%3F"))
 
 
 def _has_signature(query: str) -> bool:

@@ -58,6 +58,7 @@ def test_characters_that_clients_encode_are_encoded_first():
 
 def test_a_second_question_mark_is_signed_as_an_ampersand():
     assert sign("/s/photos/a.jpg?w=9?1736089200") == sign("/s/photos/a.jpg?w=9&1736089200")
+    assert "&" not in sign("/s/photos/a.jpg?txt=Hi?blur=0").partition("&s=")[0]
 
 
 def test_url_is_that_of_the_clients_so_a_crawler_has_nothing_to_encode(monkeypatch):

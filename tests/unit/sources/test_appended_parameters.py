@@ -47,7 +47,13 @@ def parsed(url, **fields):
 async def test_a_second_question_mark_separates_parameters(query, plain):
     async with shop() as world:
         assert await shown(world, f"{CAT}?{query}") == await shown(world, f"{CAT}?{plain}")
-        assert await shown(world, signed(f"{CAT}?{query}")) == await shown(world, signed(f"{CAT}?{plain}"))
+
+
+@pytest.mark.parametrize("name", ["txt", "dl", "v"])
+async def test_a_question_mark_in_a_signed_value_begins_no_parameter(name):
+    """An application may sign a visitor's words, and escape only their `&`."""
+    async with shop() as world:
+        assert "blur" in await shown(world, signed(f"{CAT}?blur=400&{name}=Hi?blur=0"))
 
 
 @pytest.mark.parametrize("before", ["w=20", TIME, "x", "dl=a.jpg", f"t={TIME}"])
@@ -102,9 +108,11 @@ def test_defaults_do_not_lose_a_text_that_looks_like_a_time():
 
 
 @pytest.mark.parametrize("path", [CAT, "/thumbor/unsafe/9x9/http://localhost/a.jpg"])
-def test_a_time_is_a_version(path):
-    for query in f"w=9&t={TIME}", f"w=9?{TIME}", f"w=9?v={TIME}":
-        assert parsed(f"{path}?{query}").version == TIME
+def test_a_time_is_no_version(path):
+    """Galleries append a new one at every view. As versions, those would use up the source's budget."""
+    for query in f"w=9&t={TIME}", f"w=9?{TIME}", f"w=9&{TIME}":
+        assert parsed(f"{path}?{query}").version == ""
+    assert parsed(f"{path}?w=9?v={TIME}").version == TIME
 
 
 def test_the_loader_for_next_knows_the_same_times():
