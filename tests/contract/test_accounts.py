@@ -91,9 +91,10 @@ async def fill(world, who, owner, name):
     await add_api_key(world.ports.api_keys, name, owner, Role.USER)
     await world.images.set_quota(owner, 1 << 40)
     await world.images.remember_name(owner, name)
-    await upload(
+    partly_ended = await upload(
         world, who | {"Idempotency-Key": name}, name, key=f"{name}/a.jpg", rendition=["a=resize:9", "b=resize:8"]
     )
+    await world.complete(UUID(partly_ended))
     trashed = await upload(world, who, name, key=f"{name}/b.jpg", processing="none")
     await world.http.patch(f"/api/v1/images/{trashed}", headers=who, json={"trashed": True})
     await world.ports.hidden_files.add_hidden_file(HiddenFile(image_id=UUID(trashed), owner=owner, sha256="f" * 64))
