@@ -65,9 +65,10 @@ class OriginCopy:
         return replace(self, validator=fingerprint + space, checked_at=now, purged_at=now)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Upload(Labels):
-    """What a client has sent: a file, and what the client says about it. Processing changes none of this.
+# No slots, because only one of Upload's base classes may have them.
+@dataclass(frozen=True, kw_only=True)
+class Original:
+    """An image's file, from which its renditions are made.
 
     Attributes:
         width, height: The upright picture's size in pixels. A PDF has the size of its first page.
@@ -75,19 +76,7 @@ class Upload(Labels):
         pages: A PDF's number of pages.
         duration: A video's length in seconds.
         traceparent: The trace of the upload's request (W3C Trace Context).
-        names: The processing of each name, in the order in which the names were given. If there are none, `default`
-            means the first rendition.
-        key: The image key, by which the owner and URLs find the image.
         copy: Set if a source has fetched the file.
-        replaces: The image that had the key when this one was accepted. It is this image's own id if a source's new
-            bytes found the key free.
-        wanted_key: The key that a replacement gets when it is completed.
-        former_key: The key that the image has lost to a replacement.
-        trashed_key: The key that the image gets back when it leaves the trash.
-        trashed_with: The image that took this earlier version into the trash, and whose restore brings it back.
-        asks_to_replace: An image that isn't stored yet may replace its key's holder. See `ImageStore.add`.
-        own_version, changed_at: The count and the time of changes that concern no rendition, such as new labels.
-        kept_placeholder: The mean colour and the ThumbHash, if the upload asked for no rendition.
     """
 
     id: UUID
@@ -103,9 +92,48 @@ class Upload(Labels):
     pages: int | None = None
     duration: float | None = None
     traceparent: str | None = None
+    copy: OriginCopy | None = None
+
+    @property
+    def known_frames(self) -> int | None:
+        """The number of frames, or None if they weren't counted, as for every video."""
+        return self.frames if self.frames and not self.content_type.startswith("video/") else None
+
+    @property
+    def is_copy(self) -> bool:
+        return self.copy is not None
+
+    @property
+    def raw_key(self) -> str:
+        """The file's key in the raw bucket."""
+        return str(self.id)
+
+    @property
+    def raw_object(self) -> RawObject:
+        return RawObject(self.raw_key, self.size_bytes, self.sha256)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Upload(Original, Labels):
+    """What a client has sent: a file, and what the client says about it. Processing changes none of this.
+
+    Attributes:
+        names: The processing of each name, in the order in which the names were given. If there are none, `default`
+            means the first rendition.
+        key: The image key, by which the owner and URLs find the image.
+        replaces: The image that had the key when this one was accepted. It is this image's own id if a source's new
+            bytes found the key free.
+        wanted_key: The key that a replacement gets when it is completed.
+        former_key: The key that the image has lost to a replacement.
+        trashed_key: The key that the image gets back when it leaves the trash.
+        trashed_with: The image that took this earlier version into the trash, and whose restore brings it back.
+        asks_to_replace: An image that isn't stored yet may replace its key's holder. See `ImageStore.add`.
+        own_version, changed_at: The count and the time of changes that concern no rendition, such as new labels.
+        kept_placeholder: The mean colour and the ThumbHash, if the upload asked for no rendition.
+    """
+
     names: dict[str, str] = field(default_factory=dict, hash=False)
     key: str | None = None
-    copy: OriginCopy | None = None
     replaces: UUID | None = None
     wanted_key: str | None = None
     former_key: str | None = None
@@ -118,26 +146,8 @@ class Upload(Labels):
     kept_placeholder: tuple[str, str] | None = None
 
     @property
-    def known_frames(self) -> int | None:
-        """The number of frames, or None if they weren't counted, as for every video."""
-        return self.frames if self.frames and not self.content_type.startswith("video/") else None
-
-    @property
-    def is_copy(self) -> bool:
-        return self.copy is not None
-
-    @property
     def is_trashed(self) -> bool:
         return self.trashed_at is not None
-
-    @property
-    def raw_key(self) -> str:
-        """The file's key in the raw bucket."""
-        return str(self.id)
-
-    @property
-    def raw_object(self) -> RawObject:
-        return RawObject(self.raw_key, self.size_bytes, self.sha256)
 
     def for_pictures(self) -> Self:
         """Returns the upload without its names and labels, except the focus.
