@@ -13,6 +13,7 @@ from starlette.middleware import Middleware
 from starlette.types import ASGIApp
 
 from common.config.settings import Settings
+from common.domain.accounts.payer import ANY_VISITOR
 from common.domain.sources.cloudinary import API_PREFIX
 from common.errors import ImageNotFound
 from common.observability.probes import METRICS, PROBES, metrics
@@ -174,5 +175,5 @@ async def _limited_metrics(request: Request) -> Response:
         await check_admin(gateway, request)
 
     # They take a thread many milliseconds.
-    async with gateway.limits.scrapes.slot("anybody"):
+    async with gateway.limits.scrapes.slot(ANY_VISITOR):
         return await metrics(request)

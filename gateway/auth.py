@@ -37,7 +37,7 @@ class _CallerCheck(SecurityBase):
         gateway = await gateway_of(request)
 
         caller = await _authenticate(gateway, request)
-        await check_rate(gateway.ports, gateway.limits, caller.subject)
+        await check_rate(gateway.ports, gateway.limits, caller.payer)
 
         # Queues the name in the caller's token, to be stored in the background.
         gateway.names.note(caller)
@@ -59,7 +59,7 @@ CallerOrReader = Annotated[Principal, Depends(_CallerCheck(admits_readers=True))
 async def check_admin(gateway: Gateway, request: Request) -> None:
     """Refuses everybody but an admin, for a route that needs a token only with some settings."""
     caller = await _authenticate(gateway, request)
-    await check_rate(gateway.ports, gateway.limits, caller.subject)
+    await check_rate(gateway.ports, gateway.limits, caller.payer)
     if not caller.is_admin:
         raise Forbidden("Only an admin may read this. Use an API key with the role admin.")
 

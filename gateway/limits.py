@@ -3,7 +3,7 @@
 Each kind of work has a `Limit`. A request holds one of its slots while it runs, and waits in its queue if none is free.
 A limit is made of these parts:
 
-- `Shares`: the number of slots and the length of the queue, in all and for each account. No account can take them all.
+- `Shares`: the number of slots and the length of the queue, in all and for each payer. No payer can take them all.
 - `Losses`, optional: under overload, the newest request goes first, because its client is probably still there.
 - `WorkBound`, optional: how many of the admitted requests may be working, as opposed to waiting for the network.
 - `Meter`, optional: the metrics that count waiting and refused requests.
@@ -18,6 +18,7 @@ from typing import TypeVar
 
 from common.config.settings import Settings
 from common.domain.accounts.erasure import ErasingAccounts
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.ticket import MAX_UPLOADS
 from common.observability.telemetry import RENDERS_SHED, UPLOADS_SHED
 from gateway.admission import Demand, Limit, Losses, Meter, Shares, WorkBound
@@ -79,14 +80,14 @@ class GatewayLimits:
         for limit in (self.renders, self.new_links):
             limit.set_min_work(CALLS_PER_PROCESS * count)
 
-    def spool(self, account: str, expected_bytes: int | None) -> BudgetedSpool:
+    def spool(self, payer: Payer, expected_bytes: int | None) -> BudgetedSpool:
         """Returns a buffer for an uploaded file: in memory while the budget lasts, and otherwise on disk."""
-        return BudgetedSpool(self.memory, partial(self.in_thread, account), expected_bytes)
+        return BudgetedSpool(self.memory, partial(self.in_thread, payer), expected_bytes)
 
-    async def in_thread(self, account: str, work: Callable[[], T]) -> T:
-        """Runs blocking work in one of the few threads that the accounts share fairly."""
+    async def in_thread(self, payer: Payer, work: Callable[[], T]) -> T:
+        """Runs blocking work in one of the few threads that the payers share fairly."""
         with self.uploads.working():
-            async with self.parsing.slot(account):
+            async with self.parsing.slot(payer):
                 return await asyncio.to_thread(work)
 
     def _limit_uploads(self, max_uploads: int) -> None:
@@ -101,7 +102,7 @@ class GatewayLimits:
             meter,
         )
 
-        # An upload by ticket passes this limit before `uploads`. Each ticket counts as an account here.
+        # An upload by ticket passes this limit before `uploads`. Each ticket is a payer here.
         per_ticket = max(1, min(UPLOADS_OF_A_TICKET, max_uploads // 4))
         self.ticket_uploads = Limit(
             "uploads by ticket",
@@ -114,7 +115,7 @@ class GatewayLimits:
         self.waits = Limit("waits", Shares(max_waits, queue=0))
         self.streams = Limit("event streams", Shares(MAX_STREAMS, queue=0))
 
-        # A wait by ticket passes this limit before `waits`. Each ticket counts as an account here.
+        # A wait by ticket passes this limit before `waits`. Each ticket is a payer here.
         self.ticket_waits = Limit("waits by ticket", Shares(max_waits, queue=0, size_each=MAX_UPLOADS))
 
     def _limit_downloads(self) -> None:
@@ -148,7 +149,7 @@ class GatewayLimits:
     def _limit_sources(self) -> None:
         """Limits the requests for files that come from a source's origin, such as a web server or a bucket.
 
-        Each source counts as an account here, so a slow origin holds up nobody else.
+        Each source is a payer here, so a slow origin holds up nobody else.
         """
         self.path_lookups = _lookup_limit()
         self.variant_lookups = _lookup_limit()
@@ -171,7 +172,7 @@ class GatewayLimits:
         self.files_of_client = Limit("downloads of files", Shares(LONG_QUEUE, queue=0, size_each=FILES_OF_A_CLIENT))
 
     def _limit_threads_and_connections(self) -> None:
-        """Limits the use of pools, whose own queues would put one account behind another's whole burst."""
+        """Limits the use of pools, whose own queues would put one payer behind another's whole burst."""
         self.parsing = Limit("checks of uploads", Shares(3, queue=LONG_QUEUE))
         self.transfers = Limit("calls to the object store", Shares(32, queue=LONG_QUEUE))
         self.reads = Limit("reads", Shares(16, queue=LONG_QUEUE))

@@ -1,22 +1,23 @@
-"""Count a request against an account's rate."""
+"""Count a request against a payer's rate."""
 
+from common.domain.accounts.payer import Payer
 from common.errors import RateLimited, Unavailable
 from common.observability.telemetry import RATE_LIMITED, RATE_UNKNOWN, log
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 
 
-async def check_rate(ports: Ports, limits: WorkLimits, account: str) -> None:
-    """Counts a request of the account.
+async def check_rate(ports: Ports, limits: WorkLimits, payer: Payer) -> None:
+    """Counts a request of the payer.
 
     Raises RateLimited. Admits everybody while the rates can't be looked up.
     """
     if ports.limiter is None:
         return
     # Otherwise a burst could use up the cache's connections, and pass uncounted.
-    async with limits.reads.slot(account):
+    async with limits.reads.slot(payer):
         try:
-            await ports.limiter.admit(account)
+            await ports.limiter.admit(str(payer))
         except RateLimited:
             RATE_LIMITED.inc()
             raise

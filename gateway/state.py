@@ -120,7 +120,7 @@ class Gateway:
 
     async def whole_image(self, caller: Principal, image_id: UUID) -> Image:
         """The same, with all renditions."""
-        async with self.limits.reads.slot(caller.subject):
+        async with self.limits.reads.slot(caller.payer):
             return await get_image(self.ports, caller, image_id)
 
     async def _describe(self, event: Event) -> str:

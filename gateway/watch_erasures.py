@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from common.domain.accounts.erasure import POLL_SECONDS, WRITER, ErasingAccounts
+from common.domain.accounts.payer import Payer
 from common.errors import AccountErasing, NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -54,7 +55,7 @@ async def admit_writer(ports: Ports, limits: WorkLimits, account: str) -> None:
     Raises AccountErasing. Only such an account costs a query, so that it can write as soon as its erasure is done.
     """
     if account in limits.erasing:
-        async with limits.reads.slot(account):
+        async with limits.reads.slot(Payer(account)):
             await read_erasures(ports, limits.erasing)
         if account in limits.erasing:
             raise AccountErasing("This account is being erased, so it takes no changes. Try again when that is done.")

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Protocol, Self, TypeVar
 
 from common.domain.accounts.erasure import ErasingAccounts
+from common.domain.accounts.payer import Payer
 from common.observability.timings import Timings
 from common.runtime.coalescer import TaskQueue
 
@@ -68,29 +69,29 @@ class ReceivedFile:
 
 
 class Slots(TaskQueue, Protocol):
-    """One limit, which accounts share fairly."""
+    """One limit, which payers share fairly."""
 
     @property
     def waiting(self) -> int:
         """How many requests wait for a slot."""
 
-    def widen(self, account: str, max_size: int) -> None:
-        """Lets the account hold one more slot, up to `max_size`."""
+    def widen(self, payer: Payer, max_size: int) -> None:
+        """Lets the payer hold one more slot, up to `max_size`."""
 
-    def narrow(self, account: str) -> None:
-        """Gives the account its usual number of slots again."""
+    def narrow(self, payer: Payer) -> None:
+        """Gives the payer its usual number of slots again."""
 
-    def is_free_for(self, account: str) -> bool:
-        """Returns whether the account would get a slot without waiting."""
+    def is_free_for(self, payer: Payer) -> bool:
+        """Returns whether the payer would get a slot without waiting."""
 
     def slot(
-        self, account: str, *, was_admitted: bool = False, estimated_seconds: float | None = None
+        self, payer: Payer, *, was_admitted: bool = False, estimated_seconds: float | None = None
     ) -> AbstractAsyncContextManager[None]:
         """Waits for a slot, and holds it.
 
         Raises Unavailable if too many wait, or after too long.
 
-        `was_admitted`: an earlier stage of the request has waited here, so this one goes ahead of its account's others.
+        `was_admitted`: an earlier stage of the request has waited here, so this one goes ahead of its payer's others.
         `estimated_seconds`: how long the work keeps a worker busy. While nobody waits, more quick work gets in at once.
         Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other.
         """
@@ -149,14 +150,14 @@ class WorkLimits(Protocol):
     def erasing(self) -> ErasingAccounts:
         """The accounts whose writes, links and tickets aren't admitted at all."""
 
-    def spool(self, account: str, expected_bytes: int | None) -> Spool:
+    def spool(self, payer: Payer, expected_bytes: int | None) -> Spool:
         """Returns an empty spool within the process's memory budget.
 
         `expected_bytes`: the announced size, if any.
         """
 
-    async def in_thread(self, account: str, work: Callable[[], T]) -> T:
-        """Runs a function that blocks, once a thread is free for the account."""
+    async def in_thread(self, payer: Payer, work: Callable[[], T]) -> T:
+        """Runs a function that blocks, once a thread is free for the payer."""
 
 
 class RateLimiter(Protocol):

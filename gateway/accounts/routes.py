@@ -104,7 +104,7 @@ def accounts_router() -> APIRouter:
 async def list_names(caller: Caller, gateway: InGateway, request: Request, ids: Ids, q: Beginning = None) -> Response:
     """Up to 100 people's names, either by `id` or by `q`. For admins."""
     require_json(request.headers)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         found = await search_names(gateway.ports, caller, [*ids, *bracketed_items(request, "id")], q)
     return json_response(NameList(items=[NameResource(id=subject, name=name) for subject, name in found.items()]))
 
@@ -115,7 +115,7 @@ async def account_page(
     """Every account that has images. For admins."""
     require_json(request.headers)
     after = None if cursor is None else account_in(cursor, caller.subject, ACCOUNTS)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         found, has_more = await list_accounts(gateway.ports, caller, after, limit)
     next_cursor = cursor_of_text(found[-1].account, caller.subject, ACCOUNTS) if has_more else None
     return _without_defaults(
@@ -126,21 +126,21 @@ async def account_page(
 async def read_account(caller: Caller, gateway: InGateway, account: Account, request: Request) -> Response:
     """One account, with `erasing` while it is being erased. After that, the response is `404`. For admins."""
     require_json(request.headers)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         return _without_defaults(AccountResource(**asdict(await get_account(gateway.ports, caller, account))))
 
 
 async def patch_account(caller: Caller, gateway: InGateway, account: Account, request: Request) -> Response:
     """Set an account's own quota, also before its first upload. It holds within 5 seconds. For admins."""
     changes = await json_body(request, AccountChanges)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         summary = await set_quota(gateway.ports, caller, account, changes.max_stored_bytes)
     return _without_defaults(AccountResource(**asdict(summary)))
 
 
 async def delete_account(caller: Caller, gateway: InGateway, account: Account) -> Response:
     """Begin to erase all that belongs to an account. This can't be undone. For admins."""
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         return json_response(
             ErasureResource(images=await erase_account(gateway.ports, gateway.limits.erasing, caller, account)),
             status=202,

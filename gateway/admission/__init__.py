@@ -2,7 +2,7 @@
 
 A `Limit` holds the requests, and leaves each decision to a class of its own.
 
-`Shares`: how many slots, and how much of the queue, an account may have. `FairQueue`: who goes next, by the recent
+`Shares`: how many slots, and how much of the queue, a payer may have. `FairQueue`: who goes next, by the recent
 `Losses`.
 `WorkBound`: how much work is let in.
 """

@@ -4,6 +4,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
+from common.domain.accounts.payer import Payer
 from gateway.admission.clock import now
 from gateway.admission.losses import Losses
 
@@ -11,56 +12,56 @@ Request = TypeVar("Request")
 
 
 class FairQueue(Generic[Request]):
-    """Accounts take turns, and each account's requests keep their order.
+    """Payers take turns, and each payer's requests keep their order.
 
-    With `losses`, an account's newest request goes first while its oldest would probably be lost.
+    With `losses`, a payer's newest request goes first while its oldest would probably be lost.
     """
 
     def __init__(self, losses: Losses | None) -> None:
         self._losses = losses
         # Each request with the time of its arrival.
-        self._queues: dict[str, OrderedDict[Request, float]] = {}
-        self._ahead: dict[str, dict[Request, None]] = {}
+        self._queues: dict[Payer, OrderedDict[Request, float]] = {}
+        self._ahead: dict[Payer, dict[Request, None]] = {}
 
-    def add(self, account: str, request: Request, *, goes_ahead: bool = False) -> None:
+    def add(self, payer: Payer, request: Request, *, goes_ahead: bool = False) -> None:
         """Queues a request.
 
-        One that `goes_ahead` passes all of its account that don't.
+        One that `goes_ahead` passes all of its payer that don't.
         """
-        self._queues.setdefault(account, OrderedDict())[request] = now()
+        self._queues.setdefault(payer, OrderedDict())[request] = now()
         if goes_ahead:
-            self._ahead.setdefault(account, {})[request] = None
+            self._ahead.setdefault(payer, {})[request] = None
 
-    def remove(self, account: str, request: Request) -> None:
-        del self._queues[account][request]
-        if account in self._ahead:
-            self._ahead[account].pop(request, None)
-        if not self._queues[account]:
-            del self._queues[account]
-            self._ahead.pop(account, None)
+    def remove(self, payer: Payer, request: Request) -> None:
+        del self._queues[payer][request]
+        if payer in self._ahead:
+            self._ahead[payer].pop(request, None)
+        if not self._queues[payer]:
+            del self._queues[payer]
+            self._ahead.pop(payer, None)
 
-    def renew(self, account: str, request: Request) -> None:
+    def renew(self, payer: Payer, request: Request) -> None:
         """Makes a request the newest, if the newest goes first."""
-        if self._prefers_newest(account):
-            self._queues[account][request] = now()
-            self._queues[account].move_to_end(request)
+        if self._prefers_newest(payer):
+            self._queues[payer][request] = now()
+            self._queues[payer].move_to_end(request)
 
-    def oldest(self, account: str) -> Request | None:
-        return next(iter(self._queues.get(account, ())), None)
+    def oldest(self, payer: Payer) -> Request | None:
+        return next(iter(self._queues.get(payer, ())), None)
 
-    def choose(self, is_ready: Callable[[str], bool], load_of: Callable[[str], int]) -> Request | None:
-        """Returns the next request of the ready account with the least load.
+    def choose(self, is_ready: Callable[[Payer], bool], load_of: Callable[[Payer], int]) -> Request | None:
+        """Returns the next request of the ready payer with the least load.
 
-        Accounts with equal loads alternate.
+        Payers with equal loads alternate.
         """
-        account = min(filter(is_ready, self._queues), key=load_of, default=None)
-        if account is None:
+        payer = min(filter(is_ready, self._queues), key=load_of, default=None)
+        if payer is None:
             return None
-        # Moves the account to the end, because `min` takes the first of equals.
-        queue = self._queues[account] = self._queues.pop(account)
-        candidates = self._ahead.get(account) or queue
-        return next(reversed(candidates) if self._prefers_newest(account) else iter(candidates))
+        # Moves the payer to the end, because `min` takes the first of equals.
+        queue = self._queues[payer] = self._queues.pop(payer)
+        candidates = self._ahead.get(payer) or queue
+        return next(reversed(candidates) if self._prefers_newest(payer) else iter(candidates))
 
-    def _prefers_newest(self, account: str) -> bool:
-        oldest_arrival = next(iter(self._queues[account].values()))
-        return self._losses is not None and self._losses.is_at_risk(account, now() - oldest_arrival)
+    def _prefers_newest(self, payer: Payer) -> bool:
+        oldest_arrival = next(iter(self._queues[payer].values()))
+        return self._losses is not None and self._losses.is_at_risk(payer, now() - oldest_arrival)

@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import pseudonym
 from common.errors import Overloaded
 from gateway.admission.clock import call_later, now
@@ -27,7 +28,7 @@ class _Request:
     `counted_in`: where the bound on work counts it now, if at all.
     """
 
-    account: str
+    payer: Payer
     arrived_at: float
     is_waiting: bool = False
     has_waited: bool = False
@@ -85,26 +86,26 @@ class Limit:
             self._work.minimum = count
             self._admit()
 
-    def widen(self, account: str, max_size: int) -> None:
-        self._shares.widen(account, max_size)
+    def widen(self, payer: Payer, max_size: int) -> None:
+        self._shares.widen(payer, max_size)
         self._admit()
 
-    def narrow(self, account: str) -> None:
-        self._shares.narrow(account)
+    def narrow(self, payer: Payer) -> None:
+        self._shares.narrow(payer)
 
-    def is_free_for(self, account: str) -> bool:
-        return self._shares.may_run(account) and (self._work is None or self._work.has_room_for(account))
+    def is_free_for(self, payer: Payer) -> bool:
+        return self._shares.may_run(payer) and (self._work is None or self._work.has_room_for(payer))
 
     @asynccontextmanager
     async def slot(
-        self, account: str, *, was_admitted: bool = False, estimated_seconds: float | None = None
+        self, payer: Payer, *, was_admitted: bool = False, estimated_seconds: float | None = None
     ) -> AsyncIterator[None]:
         task = asyncio.current_task()
-        request = _Request(account, now())
+        request = _Request(payer, now())
         outer = self._of_task.get(task)
         self._of_task[task] = request
         try:
-            if self._try_join_burst(request, estimated_seconds) or self.is_free_for(account):
+            if self._try_join_burst(request, estimated_seconds) or self.is_free_for(payer):
                 self._grant(request)
             else:
                 await self._wait(request, goes_ahead=was_admitted)
@@ -148,12 +149,12 @@ class Limit:
     def renew(self, task: object) -> None:
         if self.is_waiting(task) and not (request := self._of_task[task]).deadline.expired():
             request.deadline.reschedule(now() + DEADLINE_SECONDS)
-            self._queue.renew(request.account, request)
+            self._queue.renew(request.payer, request)
 
     def note_departure(self, task: object) -> None:
         request = self._of_task.get(task)
         if self._losses and request and request.has_waited:
-            self._losses.note_departure(request.account, now() - request.arrived_at)
+            self._losses.note_departure(request.payer, now() - request.arrived_at)
 
     def _try_join_burst(self, request: _Request, estimated_seconds: float | None) -> bool:
         """Returns whether the request gets in by its estimate.
@@ -162,7 +163,7 @@ class Limit:
         """
         if self._work is None or estimated_seconds is None or self.waiting:
             return False
-        return self._shares.may_run(request.account) and self._work.burst.try_add(request, estimated_seconds)
+        return self._shares.may_run(request.payer) and self._work.burst.try_add(request, estimated_seconds)
 
     async def _wait(self, request: _Request, *, goes_ahead: bool) -> None:
         """Returns when the request has a slot.
@@ -171,7 +172,7 @@ class Limit:
         """
         why = "the queue is full"
         try:
-            if self._make_room(request.account):
+            if self._make_room(request.payer):
                 self._enqueue(request, goes_ahead=goes_ahead)
                 async with asyncio.timeout(DEADLINE_SECONDS) as request.deadline:
                     await request.woken.wait()
@@ -187,17 +188,17 @@ class Limit:
                 self._meter.count_shed()
         if not request.has_slot:
             if self._losses and request.has_waited:
-                self._losses.note_refusal(request.account)
-            raise self._refusal(request.account, why)
+                self._losses.note_refusal(request.payer)
+            raise self._refusal(request.payer, why)
 
-    def _make_room(self, account: str) -> bool:
-        """Returns whether one more request of the account may wait.
+    def _make_room(self, payer: Payer) -> bool:
+        """Returns whether one more request of the payer may wait.
 
         A limit that sheds drops the oldest for it.
         """
-        if self._shares.may_wait(account):
+        if self._shares.may_wait(payer):
             return True
-        oldest = self._queue.oldest(account) if self._losses else None
+        oldest = self._queue.oldest(payer) if self._losses else None
         if oldest:
             self._dequeue(oldest)
         return oldest is not None
@@ -205,16 +206,16 @@ class Limit:
     def _enqueue(self, request: _Request, *, goes_ahead: bool) -> None:
         request.is_waiting = request.has_waited = True
         request.woken = asyncio.Event()
-        self._queue.add(request.account, request, goes_ahead=goes_ahead)
-        self._shares.waiting.add(request.account, 1)
+        self._queue.add(request.payer, request, goes_ahead=goes_ahead)
+        self._shares.waiting.add(request.payer, 1)
         self._meter.count_waiting(1)
 
     def _dequeue(self, request: _Request) -> None:
         """Wakes the request, with or without a slot."""
         request.is_waiting = False
         request.woken.set()
-        self._queue.remove(request.account, request)
-        self._shares.waiting.add(request.account, -1)
+        self._queue.remove(request.payer, request)
+        self._shares.waiting.add(request.payer, -1)
         self._meter.count_waiting(-1)
 
     def _admit(self) -> None:
@@ -226,18 +227,18 @@ class Limit:
                 self._continue_start(request, STARTING_STEPS)
                 self._recount(request)
 
-    def _load_of(self, account: str) -> int:
-        return self._work.load_of(account) if self._work else self._shares.running.of[account]
+    def _load_of(self, payer: Payer) -> int:
+        return self._work.load_of(payer) if self._work else self._shares.running.of[payer]
 
     def _grant(self, request: _Request) -> None:
         request.has_slot, request.granted_at = True, now()
-        self._shares.running.add(request.account, 1)
+        self._shares.running.add(request.payer, 1)
         if self._losses:
-            self._losses.note_turn(request.account)
+            self._losses.note_turn(request.payer)
 
     def _release(self, request: _Request) -> None:
         request.has_slot = False
-        self._shares.running.add(request.account, -1)
+        self._shares.running.add(request.payer, -1)
         if self._work:
             self._work.burst.discard(request)
         self._end_start(request)
@@ -261,20 +262,25 @@ class Limit:
     def _recount(self, request: _Request) -> None:
         """Tells the bound on work what the request does now."""
         if request.counted_in:
-            request.counted_in.add(request.account, -1)
+            request.counted_in.add(request.payer, -1)
             request.counted_in = None
         if self._work and (request.is_working or request.starting):
             request.counted_in = self._work.working if request.is_working else self._work.starting
-            request.counted_in.add(request.account, 1)
+            request.counted_in.add(request.payer, 1)
 
-    def _refusal(self, account: str, why: str) -> Overloaded:
+    def _refusal(self, payer: Payer, why: str) -> Overloaded:
         running = self._shares.running.of
         waiting = self._shares.waiting.of
         busiest = "".join(
-            f"; account {pseudonym(name)} has {count} of {self.running} slots in use"
-            for name, count in running.most_common(1)
+            f"; account {_log_name(other)} has {count} of {self.running} slots in use"
+            for other, count in running.most_common(1)
         )
         advice = (
-            f"Too many {self._what} are under way, {running[account] + waiting[account]} of them yours; try again soon."
+            f"Too many {self._what} are under way, {running[payer] + waiting[payer]} of them yours; try again soon."
         )
         return Overloaded("gateway", f"too many {self._what}: {why}{busiest}", advice)
+
+
+def _log_name(payer: Payer) -> str:
+    """Returns the payer with a hash in place of its name, as in `visitors of 2bd806c97f0e`."""
+    return str(payer._replace(name=pseudonym(payer.name)))

@@ -1,26 +1,28 @@
-"""Decides how much of a limit each account may have."""
+"""Decides how much of a limit each payer may have."""
 
 from collections import Counter
 
+from common.domain.accounts.payer import Payer
+
 
 class Tally:
-    """Counts things by account, and keeps no entry for an account that has none."""
+    """Counts things by payer, and keeps no entry for a payer that has none."""
 
     def __init__(self) -> None:
-        self.of: Counter[str] = Counter()
+        self.of: Counter[Payer] = Counter()
         self.total = 0
 
-    def add(self, account: str, count: int) -> None:
+    def add(self, payer: Payer, count: int) -> None:
         self.total += count
-        self.of[account] += count
-        if not self.of[account]:
-            del self.of[account]
+        self.of[payer] += count
+        if not self.of[payer]:
+            del self.of[payer]
 
 
 class Shares:
     """Has `size` slots, and room for `queue` waiting requests.
 
-    One account may use nine tenths of both, or only `size_each` and `queue_each`.
+    One payer may use nine tenths of both, or only `size_each` and `queue_each`.
     """
 
     def __init__(self, size: int, queue: int, *, size_each: int | None = None, queue_each: int | None = None) -> None:
@@ -30,35 +32,35 @@ class Shares:
         self._queue_each = queue_each or queue
         self.running = Tally()
         self.waiting = Tally()
-        self._widened: dict[str, int] = {}
+        self._widened: dict[Payer, int] = {}
 
-    def widen(self, account: str, max_size: int) -> None:
-        self._widened[account] = min(max_size, self._size_of(account) + 1)
+    def widen(self, payer: Payer, max_size: int) -> None:
+        self._widened[payer] = min(max_size, self._size_of(payer) + 1)
 
-    def narrow(self, account: str) -> None:
-        self._widened.pop(account, None)
+    def narrow(self, payer: Payer) -> None:
+        self._widened.pop(payer, None)
 
-    def may_run(self, account: str) -> bool:
-        own = self.running.of[account]
-        return own < self._size_of(account) and _has_room(self._size, self.running.total, own)
+    def may_run(self, payer: Payer) -> bool:
+        own = self.running.of[payer]
+        return own < self._size_of(payer) and _has_room(self._size, self.running.total, own)
 
-    def may_wait(self, account: str) -> bool:
-        own = self.waiting.of[account]
-        if self.may_run(account):
+    def may_wait(self, payer: Payer) -> bool:
+        own = self.waiting.of[payer]
+        if self.may_run(payer):
             # Slots that a bound on work leaves empty lengthen the queue, so the limit takes as large a burst.
             return _has_room(
-                self._size + self._queue, self.running.total + self.waiting.total, self.running.of[account] + own
+                self._size + self._queue, self.running.total + self.waiting.total, self.running.of[payer] + own
             )
         return own < self._queue_each and _has_room(self._queue, self.waiting.total, own)
 
-    def _size_of(self, account: str) -> int:
-        return self._widened.get(account, self._size_each)
+    def _size_of(self, payer: Payer) -> int:
+        return self._widened.get(payer, self._size_each)
 
 
 def _has_room(size: int, used: int, own: int) -> bool:
     """The last tenth is a reserve.
 
-    An account gets a place there only while it has fewer than are free.
+    A payer gets a place there only while it has fewer than are free.
     """
     reserve = max(1, size // 10)
     return size - used > min(reserve, own)

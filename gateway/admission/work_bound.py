@@ -6,6 +6,7 @@ That is enough to keep the service busy, so that the rest waits where it has cos
 import heapq
 import math
 
+from common.domain.accounts.payer import Payer
 from gateway.admission.clock import now
 from gateway.admission.shares import Tally
 
@@ -14,8 +15,8 @@ AHEAD_SECONDS = 0.5
 # A request from the queue counts as starting for this long. Otherwise, room for one would let in all that don't work at
 # once.
 STARTING_SECONDS = 0.25
-# Workers have spare processes for further accounts, so this many get in beyond the bound.
-SPARE_ACCOUNTS = 4
+# Workers have spare processes for further payers, so this many get in beyond the bound.
+SPARE_PAYERS = 4
 # Work with an estimate is let in up to this sum. A request counts at least MIN_SECONDS, so that is 40 of them at most.
 BURST_SECONDS = 2.0
 MIN_SECONDS = 0.05
@@ -58,7 +59,7 @@ class WorkBound:
     A `burst` may exceed that.
 
     A request that waits for its client or an origin doesn't work. If it is `starting`, it probably will. That holds
-    back only its own account, because its origin may be stalled.
+    back only its own payer, because its origin may be stalled.
     """
 
     def __init__(self, minimum: int) -> None:
@@ -69,17 +70,17 @@ class WorkBound:
         # A heap with a moment for each request that has just ended. Until then, it raises the bound by one.
         self._raised_until: list[float] = []
 
-    def load_of(self, account: str) -> int:
-        return self.working.of[account] + self.starting.of[account]
+    def load_of(self, payer: Payer) -> int:
+        return self.working.of[payer] + self.starting.of[payer]
 
-    def has_room_for(self, account: str) -> bool:
+    def has_room_for(self, payer: Payer) -> bool:
         bound = self._bound()
-        if not self.load_of(account):
-            return len(self.working.of) + len(self.starting.of) < bound + SPARE_ACCOUNTS
-        if self.working.total + self.starting.of[account] < bound:
+        if not self.load_of(payer):
+            return len(self.working.of) + len(self.starting.of) < bound + SPARE_PAYERS
+        if self.working.total + self.starting.of[payer] < bound:
             return True
-        # An account below its even share still gets in, so that it doesn't wait for another's slow work.
-        return self.load_of(account) < bound // max(1, len(self.working.of))
+        # A payer below its even share still gets in, so that it doesn't wait for another's slow work.
+        return self.load_of(payer) < bound // max(1, len(self.working.of))
 
     def count_success(self, overdue_seconds: float, *, has_worked: bool) -> None:
         """Lets in more for a while.

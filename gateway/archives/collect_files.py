@@ -79,7 +79,7 @@ async def listed_ids(ports: Ports, limits: WorkLimits, principal: Principal, wan
     ids: list[UUID] = []
     after = None
     while True:
-        async with limits.searches.slot(principal.subject):
+        async with limits.searches.slot(principal.payer):
             page = await list_images(ports, principal, wanted, after=after, limit=BATCH)
         ids += [image.id for image in page.items]
         if len(ids) > MAX_IMAGES:
@@ -110,7 +110,7 @@ async def find_archive(
     wanted = sorted(set(ids))
     for start in range(0, len(wanted), BATCH):
         some = wanted[start : start + BATCH]
-        async with limits.searches.slot(principal.subject):
+        async with limits.searches.slot(principal.payer):
             stored = {upload.id: (upload, at) for upload, at in await ports.catalog.uploads_by_id(some)}
         for image_id in some:
             if image_id not in stored or not principal.may_see(stored[image_id][0].owner):
@@ -121,7 +121,7 @@ async def find_archive(
             if _trashed_time(upload) > trashed_until:
                 raise ImageNotFound(f"The image {image_id} is in the trash now. Start the download again.")
             found.append(_found(upload, created_at))
-    return await limits.in_thread(principal.subject, partial(_named, found, folder))
+    return await limits.in_thread(principal.payer, partial(_named, found, folder))
 
 
 def _trashed_time(upload: Upload) -> float:
@@ -196,7 +196,7 @@ class ArchiveReader:
             raise FileLost(lost)
 
     async def _find(self, image_id: UUID) -> Content:
-        async with self._limits.reads.slot(self._principal.subject):
+        async with self._limits.reads.slot(self._principal.payer):
             # Few of an archive's images are cached, and none is read twice.
             upload = await self._ports.images.upload(image_id)
             if not upload or not self._principal.may_see(upload.owner) or _trashed_time(upload) > self._trashed_until:
@@ -210,7 +210,7 @@ class ArchiveReader:
     async def _read_part(self, raw_key: str, part: range, file_bytes: int) -> bytes:
         """Reads the part whole, so that no slot and no connection waits for the client."""
         async with (
-            self._limits.transfers.slot(self._principal.subject),
+            self._limits.transfers.slot(self._principal.payer),
             self._ports.blobs.open(Bucket.RAW, raw_key, part if len(part) < file_bytes else None, PART_BYTES) as blob,
         ):
             if blob.size_bytes != len(part):
@@ -219,11 +219,11 @@ class ArchiveReader:
 
     async def _read_copy(self, content: Content) -> AsyncGenerator[bytes, None]:
         transfers = self._limits.transfers
-        account = self._principal.subject
+        payer = self._principal.payer
         async with AsyncExitStack() as opening:
-            async with transfers.slot(account):
+            async with transfers.slot(payer):
                 blob = await opening.enter_async_context(opened_in_parts(self._ports, content, None, PART_BYTES))
             async for chunk in await opening.enter_async_context(
-                aclosing(read_in_slots(blob.chunks, transfers, account))
+                aclosing(read_in_slots(blob.chunks, transfers, payer))
             ):
                 yield chunk

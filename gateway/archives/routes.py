@@ -92,7 +92,7 @@ def archives_router() -> APIRouter:
 async def issue_archive(caller: CallerOrReader, gateway: InGateway, request: Request) -> Response:
     """Get an address at which the originals of these images download as one ZIP, for five minutes."""
     await admit_writer(gateway.ports, gateway.limits, caller.subject)
-    async with gateway.limits.new_archives.slot(caller.subject):
+    async with gateway.limits.new_archives.slot(caller.payer):
         with confirmed_reads(enabled=False):  # this changes no row
             selection = await _selection(gateway, caller, await json_body(request, ArchiveRequest, MAX_BODY_BYTES))
             archive, _, size_bytes = await _planned(gateway, selection)
@@ -111,8 +111,8 @@ the response ends before its `Content-Length`."""
     caller = selection.principal
     limits = gateway.limits
     async with AsyncExitStack() as opening:
-        await opening.enter_async_context(limits.archives.slot(caller.subject))
-        await opening.enter_async_context(limits.downloads.slot(caller.subject))
+        await opening.enter_async_context(limits.archives.slot(caller.payer))
+        await opening.enter_async_context(limits.downloads.slot(caller.payer))
         archive, entries, size_bytes = await _planned(gateway, selection)
         headers = {
             "Content-Type": ZIP,
@@ -162,7 +162,7 @@ async def _planned(gateway: Gateway, selection: ArchiveSelection) -> tuple[Archi
         gateway.ports, gateway.limits, selection.principal, selection.ids, selection.folder, selection.trashed_until
     )
     entries = [ZipEntry(file.path, file.size_bytes, file.created_at) for file in archive.files]
-    return archive, entries, await gateway.limits.in_thread(selection.principal.subject, partial(zip_size, entries))
+    return archive, entries, await gateway.limits.in_thread(selection.principal.payer, partial(zip_size, entries))
 
 
 async def _joined(first: bytes, others: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:

@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext, suppress
 
+from common.domain.accounts.payer import Party, Payer
 from common.domain.sources.cloudinary import UploadPreset, budget_name
 from common.domain.sources.source import Source
 from common.errors import QuotaExceeded, RateLimited, Unavailable
@@ -15,20 +16,20 @@ from common.observability.telemetry import RATE_LIMITED, log
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.rate_limit import check_rate
-from gateway.tickets.check_ticket import check_owners_rate, hiding_the_owner, holders_of
+from gateway.tickets.check_ticket import check_owners_rate, hiding_the_owner
 
 # A picture counts as at least this much of a preset's `max_bytes`, so that tiny ones can't fill the database.
 MIN_COUNTED_BYTES = 16 * 1024
 
 
 class AnonymousLimits:
-    """The limits that all anonymous clients of one cloud share. Their work counts against `account`."""
+    """The limits that all anonymous clients of one cloud share. Their work counts against `payer`."""
 
     def __init__(self, ports: Ports, limits: WorkLimits, source: Source) -> None:
         self._ports = ports
         self._limits = limits
         self._source = source
-        self.account = holders_of(source.owner)
+        self.payer = Payer(source.owner, Party.TICKET_HOLDERS)
         self._folder_locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     @asynccontextmanager
@@ -39,12 +40,12 @@ class AnonymousLimits:
 
         Raises RateLimited and Unavailable.
         """
-        client_account = f"strangers of {self._source.name} at {address}"
-        await check_rate(self._ports, self._limits, client_account)
+        client = Payer(f"{self._source.name} at {address}", Party.STRANGERS)
+        await check_rate(self._ports, self._limits, client)
         with hiding_the_owner():
             async with (
-                self._limits.ticket_uploads.slot(client_account) if address else nullcontext(),
-                self._limits.uploads.slot(self.account),
+                self._limits.ticket_uploads.slot(client) if address else nullcontext(),
+                self._limits.uploads.slot(self.payer),
             ):
                 yield
 
@@ -58,7 +59,7 @@ class AnonymousLimits:
         limiter = self._ports.budgets[name]
         try:
             with suppress(Unavailable):
-                async with self._limits.reads.slot(self.account):
+                async with self._limits.reads.slot(self.payer):
                     if address:
                         await limiter.check(name)
                         # An upload counts twice against its address, which thus gets half of the rate.
@@ -82,7 +83,7 @@ class AnonymousLimits:
         source = self._source
         size_bytes = max(size_bytes, MIN_COUNTED_BYTES)
         async with self._folder_locks[preset.folder]:
-            async with self._limits.searches.slot(self.account):
+            async with self._limits.searches.slot(self.payer):
                 used = await self._ports.catalog.bytes_under(
                     source.owner, f"{source.key_prefix}{preset.folder}/", MIN_COUNTED_BYTES
                 )

@@ -17,6 +17,7 @@ from uuid import UUID
 
 from common.dialects.cloudinary import delivery_path
 from common.dialects.protections import all_protections
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
@@ -49,7 +50,7 @@ MAX_PUBLIC_IDS = 100
 VERSIONS_AT_ONCE = 100
 # How often a change is tried if other requests keep changing the same picture.
 MAX_CHANGE_ATTEMPTS = 5
-# One request works on this many pictures in parallel. An account may make more changes at once than that, so its
+# One request works on this many pictures in parallel. A payer may make more changes at once than that, so its
 # other requests don't have to wait.
 PICTURES_AT_ONCE = 4
 
@@ -133,12 +134,12 @@ class CloudPictures:
     async def log_in(self, api_key: str, api_secret: str) -> None:
         """Admits a request with basic authentication. Raises Unauthorized and RateLimited."""
         check_login(self.cloud, api_key, api_secret)
-        await check_rate(self._ports, self._limits, self.source.owner)
+        await check_rate(self._ports, self._limits, Payer(self.source.owner))
 
     async def _admit_signed(self, fields: Fields, signed_names: Collection[str], required: Sequence[str]) -> None:
         """Admits a request with a signature, and checks that it has the required fields."""
         check_signature(self.cloud, fields, signed_names)
-        await check_rate(self._ports, self._limits, self.source.owner)
+        await check_rate(self._ports, self._limits, Payer(self.source.owner))
 
         fields.refuse_private_types()
         fields.refuse_native_window()
@@ -159,7 +160,7 @@ class CloudPictures:
         if key is None:
             return None
 
-        async with self._limits.reads.slot(self.source.owner):
+        async with self._limits.reads.slot(Payer(self.source.owner)):
             image = await self._ports.keys.by_key(self.source.owner, key)
         if image is None or image.is_copy:
             return None
@@ -186,7 +187,7 @@ class CloudPictures:
             tags=checked_tags([] if tag is None else [tag], "tag"),
             oldest_first=fields.text("direction").lower() in ("asc", "1"),
         )
-        async with self._limits.searches.slot(self.source.owner):
+        async with self._limits.searches.slot(Payer(self.source.owner)):
             page = await list_images(self._ports, self.principal, list_filter, after=after, limit=limit)
         return PicturePage([image for image in page.items if self._is_own_picture(image)], page.last)
 
@@ -243,7 +244,7 @@ class CloudPictures:
             if await self._change_picture(public_id, Change(trashed=True)):
                 self.drop_from_cache(public_id)
 
-            async with self._limits.searches.slot(self.source.owner):
+            async with self._limits.searches.slot(Payer(self.source.owner)):
                 versions = await self._ports.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=True)
             if not versions:
                 return existed
@@ -254,7 +255,7 @@ class CloudPictures:
 
     async def _delete_version(self, image_id: UUID) -> None:
         with suppress(ImageNotFound):
-            async with self._limits.changes.slot(self.source.owner):
+            async with self._limits.changes.slot(Payer(self.source.owner)):
                 await delete_image(self._ports, self.principal, image_id)
 
     # ---- Windows
@@ -318,7 +319,7 @@ class CloudPictures:
         An outage is only logged: the new picture is in place already, and these images remain as earlier versions.
         """
         try:
-            async with self._limits.reads.slot(self.source.owner):
+            async with self._limits.reads.slot(Payer(self.source.owner)):
                 versions = await self._ports.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=False)
             for version in versions:
                 if version.former_key == key and oldest_id <= version.id <= newest_id:
@@ -362,7 +363,7 @@ class CloudPictures:
         raise Unavailable("database", "a picture keeps changing", "The picture keeps changing. Try again.")
 
     async def _read_image(self, image_id: UUID) -> Image | None:
-        async with self._limits.reads.slot(self.source.owner):
+        async with self._limits.reads.slot(Payer(self.source.owner)):
             return await self._ports.images.get(image_id)
 
 

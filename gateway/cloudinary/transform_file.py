@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from common.dialects import Original
 from common.dialects.cloudinary import delivery_path
 from common.dialects.url_parser import ParsedRequest, UrlParser
+from common.domain.accounts.payer import Payer
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Account
@@ -82,13 +83,13 @@ class Transformer:
         self._source_pictures = source_pictures
         self._pictures = pictures
 
-    async def check_readable(self, file: ReceivedFile, image: Upload, sender: str) -> None:
+    async def check_readable(self, file: ReceivedFile, image: Upload, payer: Payer) -> None:
         """Has a worker read the file, and raises UnsupportedMedia if it is damaged.
 
         The damage must be reported in the upload's response, because Cloudinary's clients take a 200 as final. A
         timeout or an outage says nothing about the file, so the upload is then accepted unchecked.
         """
-        call = WorkerCall(sender, Account(sender), CHECK_SECONDS, is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
+        call = WorkerCall(payer, Account(str(payer)), CHECK_SECONDS, is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
         with suppress(Unavailable):
             failure = await read_on_worker(self._ports, self._limits, call, image, file.content)
             if failure and failure.code is FailureCode.CORRUPT_IMAGE:
@@ -107,7 +108,7 @@ class Transformer:
         check_models(processing, rules)
         _check_keeps_detail(processing, image, rules.limits)
 
-        call = WorkerCall(image.owner, Account(image.owner), TRANSFORM_SECONDS)
+        call = WorkerCall(Payer(image.owner), Account(image.owner), TRANSFORM_SECONDS)
         render = await render_on_worker(self._ports, self._limits, call, image, processing, rules, content=file.content)
         reply = render.reply
         if isinstance(reply, Failure):
@@ -119,7 +120,7 @@ class Transformer:
             used_substitute = render.steps != processing
             if used_substitute:
                 raise Unavailable(FACE_MODELS, "a worker lacks the face models")
-            with self._limits.spool(image.owner, reply.rendered.size_bytes) as spool:
+            with self._limits.spool(Payer(image.owner), reply.rendered.size_bytes) as spool:
                 chunks = self._result_chunks(reply, render.key)
                 yield await receive_file(spool, chunks, file.filename, self._policy.max_file_bytes)
         finally:
@@ -193,7 +194,9 @@ class Transformer:
         is_later_page = image.pages and 1 < page <= image.pages
         if not is_later_page:
             return original
-        measured = await measure_file(self._ports, self._limits, file.content, image.owner, Account(image.owner), page)
+        measured = await measure_file(
+            self._ports, self._limits, file.content, Payer(image.owner), Account(image.owner), page
+        )
         return replace(original, size=(measured.width, measured.height))
 
     def _parse_path(self, path: str, public_id: str) -> ParsedRequest:

@@ -6,7 +6,7 @@ the operator has set its folder and its limits. An upload *overwrites* if a pict
 A picture's *version* is the time of its upload in whole seconds, as in `/v1700000000/cat.jpg`. Caches tell a new
 picture from the one that it overwrites only by this part of the URL, so the two must never get the same version.
 
-A *slot* is a permit for one piece of concurrent work. Each account has a limited number of slots.
+A *slot* is a permit for one piece of concurrent work. Each payer has a limited number of slots.
 """
 
 import asyncio
@@ -18,6 +18,7 @@ from functools import partial
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
+from common.domain.accounts.payer import Payer
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.labels import Labels
 from common.domain.images.rendition import ImageStatus
@@ -77,7 +78,7 @@ class UploadBody(Protocol):
 
     fields: Fields
 
-    def receive(self, account: str) -> AbstractAsyncContextManager[None]:
+    def receive(self, payer: Payer) -> AbstractAsyncContextManager[None]:
         """Reads the file and the fields that follow it. The file is discarded on exit."""
 
     async def file(self) -> ReceivedFile | str:
@@ -110,12 +111,12 @@ class _AdmittedUpload:
 
     Attributes:
         unsigned_preset: The preset of an unsigned upload, or None if the upload is signed.
-        work_account: Whose slots the work takes: the owner's if the upload is signed, else the anonymous account's.
+        payer: The owner if the upload is signed, and else the anonymous clients.
     """
 
     options: CloudUploadOptions
     unsigned_preset: UploadPreset | None
-    work_account: str
+    payer: Payer
     request_id: str
 
 
@@ -149,9 +150,9 @@ class CloudUploads:
             unsigned_preset = await self._admit(client, body, stack)
             file = await self._get_file(body, unsigned_preset, stack)
             options = read_upload(self._pictures.cloud, body.fields, unsigned_preset, file.filename)
-            work_account = self._anonymous_limits.account if unsigned_preset else self._owner
+            payer = self._anonymous_limits.payer if unsigned_preset else Payer(self._owner)
             request = _AdmittedUpload(
-                options=options, unsigned_preset=unsigned_preset, work_account=work_account, request_id=request_id
+                options=options, unsigned_preset=unsigned_preset, payer=payer, request_id=request_id
             )
 
             previous = await self._pictures.find(options.public_id) if options.has_chosen_id else None
@@ -196,12 +197,12 @@ class CloudUploads:
         """
         is_signed_early = is_signed(self._pictures.cloud, body.fields, SIGNED_NAMES)
         if is_signed_early:
-            await check_rate(self._ports, self._limits, self._owner)
-            await stack.enter_async_context(self._limits.uploads.slot(self._owner))
-            await stack.enter_async_context(body.receive(self._owner))
+            await check_rate(self._ports, self._limits, Payer(self._owner))
+            await stack.enter_async_context(self._limits.uploads.slot(Payer(self._owner)))
+            await stack.enter_async_context(body.receive(Payer(self._owner)))
         else:
             await stack.enter_async_context(self._anonymous_limits.slot(client.address))
-            await stack.enter_async_context(body.receive(self._anonymous_limits.account))
+            await stack.enter_async_context(body.receive(self._anonymous_limits.payer))
 
         unsigned_preset = authorize_upload(self._pictures.cloud, body.fields)
         check_supported(body.fields, is_signed=unsigned_preset is None)
@@ -209,7 +210,7 @@ class CloudUploads:
         if unsigned_preset:
             await self._anonymous_limits.count_upload(unsigned_preset, client.address)
         elif not is_signed_early:
-            await check_rate(self._ports, self._limits, self._owner)
+            await check_rate(self._ports, self._limits, Payer(self._owner))
         return unsigned_preset
 
     async def _get_file(
@@ -228,7 +229,7 @@ class CloudUploads:
     async def _restore_lost_file(self, request: _AdmittedUpload, previous: Upload, file: ReceivedFile) -> None:
         """Repairs the previous picture, if the object store has lost its original and `file` has the same bytes."""
         if previous.sha256 == file.sha256:
-            transfer_slot = self._limits.transfers.slot(request.work_account)
+            transfer_slot = self._limits.transfers.slot(request.payer)
             await restore_original(self._ports, previous, file, self._policy.renditions.stale_after, transfer_slot)
 
     # ---- Checking
@@ -250,7 +251,7 @@ class CloudUploads:
             transformed = self._transformer.transformed(pending.file, pending.image, options.transformation, extension)
             pending = await self._prepare_image(request, await stack.enter_async_context(transformed))
         elif previous is None:
-            await self._transformer.check_readable(pending.file, pending.image, request.work_account)
+            await self._transformer.check_readable(pending.file, pending.image, request.payer)
 
         # A URL that can't work, or an invalid variant, must refuse the upload before anything is stored.
         self._transformer.check_own_url(pending.image, options.public_id)
@@ -281,7 +282,7 @@ class CloudUploads:
             options=options,
             request_id=request.request_id,
             actor=self._pictures.principal.actor,
-            sender=request.work_account,
+            payer=request.payer,
             measure=partial(self._measure, request, file),
         )
 
@@ -298,7 +299,7 @@ class CloudUploads:
             raise BadRequest(_UNSIGNED_FORMAT_MESSAGE)
         if not self._pictures.source.pdf:
             raise BadRequest(refusal_for(kind))
-        return await measure_file(self._ports, self._limits, file.content, self._owner, Account(self._owner))
+        return await measure_file(self._ports, self._limits, file.content, Payer(self._owner), Account(self._owner))
 
     # ---- Storing
 
@@ -366,7 +367,7 @@ class CloudUploads:
         """
         principal = self._pictures.principal
         read_image = partial(get_image, self._ports, principal, image.id)
-        async with self._limits.waits.slot(self._owner):
+        async with self._limits.waits.slot(Payer(self._owner)):
             image = await wait_until_final(self._ports, read_image, image.id, OVERWRITE_SECONDS)
 
         if image.status is ImageStatus.FAILED:

@@ -120,7 +120,7 @@ class EventFeed:
             # If there are new events while this reads, `_watch` replaces the pages, and this one isn't shared any more.
             shared = self._shared
             if key not in shared:
-                async with self._reads.slot(caller.subject):
+                async with self._reads.slot(caller.payer):
                     events = await self._read(caller, position, types)
                 if len(shared) >= SHARED_PAGES:
                     shared.clear()

@@ -81,8 +81,8 @@ with the role `admin`, everybody's.
     wanted = _types(types)
     async with AsyncExitStack() as opening:
         if as_stream:
-            await opening.enter_async_context(gateway.limits.streams.slot(caller.subject))
-        async with gateway.limits.reads.slot(caller.subject):
+            await opening.enter_async_context(gateway.limits.streams.slot(caller.payer))
+        async with gateway.limits.reads.slot(caller.payer):
             position, events = await gateway.events.first_page(
                 caller, _position(request.headers.get(LAST_SEEN) or after), wanted
             )

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
+from common.domain.accounts.payer import Payer
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure
 from common.domain.jobs.job import VALIDATION, Account
@@ -60,16 +61,16 @@ class WorkerCall:
     """Who pays for a call, and how much time it may take.
 
     Attributes:
-        sender: Whose share of the gateway's limits the call uses.
+        payer: Whose share of the gateway's limits the call uses.
         account: Whom the workers charge.
         wait_seconds: The time for getting a slot and a reply. None leaves only the timeout of `ports.renders`.
         is_quick: Passed on to `Renderer.render`, like `cpu_seconds`.
         optimizations: How the worker may depart from the steps to make a lighter file.
         bill: The budget that pays for the call, if there is one.
-        was_admitted: The request has already waited for a slot once, so it goes ahead of the sender's other calls.
+        was_admitted: The request has already waited for a slot once, so it goes ahead of the payer's other calls.
     """
 
-    sender: str
+    payer: Payer
     account: Account
     wait_seconds: float | None = None
     is_quick: bool = False
@@ -120,12 +121,12 @@ async def render_on_worker(
     """
     marks: list[Upload] = []
     if steps.marks:
-        async with limits.reads.slot(call.sender):
+        async with limits.reads.slot(call.payer):
             marks = await check_marks(ports, image.owner, [steps], operators_marks)
     if policy:
         await _admit(ports, call, image, steps, policy, marks)
 
-    unpinned_marks = await _store_marks(ports, limits, call.sender, marks)
+    unpinned_marks = await _store_marks(ports, limits, call.payer, marks)
     if isinstance(unpinned_marks, Failure):
         return Render(reply=unpinned_marks, steps=steps, key="")
 
@@ -209,16 +210,16 @@ async def _in_slot(ports: Ports, limits: WorkLimits, call: WorkerCall) -> AsyncI
     """
     try:
         async with asyncio.timeout(call.wait_seconds), AsyncExitStack() as slot:
-            await slot.enter_async_context(limits.renders.slot(call.sender, was_admitted=call.was_admitted))
+            await slot.enter_async_context(limits.renders.slot(call.payer, was_admitted=call.was_admitted))
             slot.enter_context(limits.renders.working())
-            yield PassedCall(ports, limits, call.sender, slot)
+            yield PassedCall(ports, limits, call.payer, slot)
     except TimeoutError:
         detail = "A worker must read this picture first, and none is free. Try again in a few seconds."
         raise Unavailable("workers", f"no reply to a render call in {call.wait_seconds} s", detail) from None
 
 
 async def _store_marks(
-    ports: Ports, limits: WorkLimits, sender: str, marks: list[Upload]
+    ports: Ports, limits: WorkLimits, payer: Payer, marks: list[Upload]
 ) -> tuple[UUID, ...] | Failure:
     """Puts watermarks that come from a source into the object store, where workers read them.
 
@@ -228,7 +229,7 @@ async def _store_marks(
     for mark in marks:
         if not mark.copy:
             continue  # an upload is always in the store
-        async with limits.changes.slot(sender):
+        async with limits.changes.slot(payer):
             if await ports.keys.is_pinned(mark.id):
                 continue
             try:

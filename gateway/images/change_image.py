@@ -28,14 +28,14 @@ async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, f
     Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change`
     do.
     """
-    async with limits.changes.slot(principal.subject):
+    async with limits.changes.slot(principal.payer):
         if not await needs_decode_check(ports, found, change):
             return await _apply(ports, principal, found, change)
     # Only a readable file may take the key of a source's copy. Other changes go on while a worker reads it.
     failure = await read_on_worker(
-        ports, limits, WorkerCall(principal.subject, Account(found.owner), WAIT_SECONDS), found
+        ports, limits, WorkerCall(principal.payer, Account(found.owner), WAIT_SECONDS), found
     )
-    async with limits.changes.slot(principal.subject):
+    async with limits.changes.slot(principal.payer):
         return await _apply(ports, principal, found, replace(change, is_readable=failure is None))
 
 

@@ -70,12 +70,12 @@ class SelectionDeleter:
 
         Raises Unavailable. What was done until then stays done.
         """
-        async with self.limits.searches.slot(self.caller.subject):
+        async with self.limits.searches.slot(self.caller.payer):
             image_ids = await self.ports.catalog.candidate_ids(self.selection, before=before, limit=MAX_IMAGES)
         images = 0
         for image_id in image_ids:
             # Read only now, because it may have been changed, or have gone with another image.
-            async with self.limits.reads.slot(self.caller.subject):
+            async with self.limits.reads.slot(self.caller.payer):
                 group = await self._group_of(image_id, for_trash=not forever and not dry_run)
             if group is None:
                 continue
@@ -116,7 +116,7 @@ class SelectionDeleter:
         deleted = 0
         for each in images:
             with suppress(ImageNotFound):
-                async with self.limits.changes.slot(self.caller.subject):
+                async with self.limits.changes.slot(self.caller.payer):
                     await delete_image(self.ports, self.caller, each.id)
                 deleted += 1
         return deleted

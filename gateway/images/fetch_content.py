@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import cast
 from uuid import UUID
 
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import FailureCode, Rendition
@@ -126,7 +127,7 @@ async def reread_rendition(ports: Ports, limits: WorkLimits, caller: Principal, 
 
     Raises ImageNotFound.
     """
-    async with limits.reads.slot(caller.subject):
+    async with limits.reads.slot(caller.payer):
         found = await ports.images.job(rendition.id)
     if found is None:
         raise ImageNotFound
@@ -140,7 +141,7 @@ async def reread_by_name(
 
     It reads the database, because a rendition that is made again may pass its name to a new one. Raises ImageNotFound.
     """
-    async with limits.reads.slot(caller.subject):
+    async with limits.reads.slot(caller.payer):
         image = await get_current_image(ports, caller, image_id)
     rendition = first_of(image) if name is None else image.named().get(name)
     if rendition is None:
@@ -355,10 +356,10 @@ async def damaged_variant(ports: Ports, content: Content) -> VariantLost:
     return VariantLost("object store", f"the object {content.key} is damaged")
 
 
-async def read_in_slots(chunks: AsyncIterator[bytes], limit: Slots, account: str) -> AsyncGenerator[bytes, None]:
+async def read_in_slots(chunks: AsyncIterator[bytes], limit: Slots, payer: Payer) -> AsyncGenerator[bytes, None]:
     """Holds a slot while a chunk is read, and not while it is sent."""
     while True:
-        async with limit.slot(account):
+        async with limit.slot(payer):
             chunk = await anext(chunks, b"")
         if not chunk:
             return

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import AsyncExitStack
 
+from common.domain.accounts.payer import Payer
 from common.domain.jobs.report import GONE_AFTER
 from common.errors import Unavailable
 from common.ports import Ports
@@ -23,10 +24,10 @@ class PassedCall:
     then passes it on again, or replies with the usual error.
     """
 
-    def __init__(self, ports: Ports, limits: WorkLimits, sender: str, slot: AsyncExitStack) -> None:
+    def __init__(self, ports: Ports, limits: WorkLimits, payer: Payer, slot: AsyncExitStack) -> None:
         self._ports = ports
         self._limits = limits
-        self._sender = sender
+        self._payer = payer
         self._slot = slot
         self._has_exchanged = False
         self._check_at = 0.0
@@ -35,7 +36,7 @@ class PassedCall:
     async def may_stay(self) -> bool:
         if self._has_exchanged:
             return asyncio.get_running_loop().time() < self._check_at or not await self._may_have_lost_a_kind()
-        if self._limits.passed_calls.is_free_for(self._sender):
+        if self._limits.passed_calls.is_free_for(self._payer):
             await self._exchange_slot()
         return self._has_exchanged
 
@@ -46,7 +47,7 @@ class PassedCall:
 
     async def _exchange_slot(self) -> None:
         await self._slot.aclose()
-        await self._slot.enter_async_context(self._limits.passed_calls.slot(self._sender))
+        await self._slot.enter_async_context(self._limits.passed_calls.slot(self._payer))
         self._has_exchanged = True
         self._check_at = asyncio.get_running_loop().time() + CHECK_SECONDS
 
@@ -63,7 +64,7 @@ class PassedCall:
     async def _read_fit_kinds(self) -> set[str | None] | None:
         """Returns the abilities of each live, fit worker, or None if the database doesn't tell them soon."""
         try:
-            async with asyncio.timeout(READ_SECONDS), self._limits.reads.slot(self._sender):
+            async with asyncio.timeout(READ_SECONDS), self._limits.reads.slot(self._payer):
                 return {
                     each.abilities for each in await self._ports.reports.live_reports(GONE_AFTER) if not each.why_unfit
                 }

@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import NamedTuple, TypeVar
 from uuid import UUID
 
-from common.domain.accounts.principal import visitors_of
+from common.domain.accounts.payer import Party, Payer
 from common.domain.images.remake import REPAIR_EVERY
 from common.domain.images.rendition import FailureCode, Rendition
 from common.errors import BlobNotFound, FileLost, ResultLost, StoreFault, Unavailable, Unreadable
@@ -40,12 +40,12 @@ class Loss(NamedTuple):
 
     `key`: of the lost object.
 
-    `account`: who the limits charge.
+    `payer`: who the limits charge.
     """
 
     job_id: UUID
     key: str
-    account: str
+    payer: Payer
 
 
 class ResultRepairs:
@@ -62,16 +62,16 @@ class ResultRepairs:
         self._damaged: Cache[str, bool] = Cache(REMEMBERED_LOSSES, LONGEST_WAIT_SECONDS)
         self._unreadable_at: dict[str, float] = {}
 
-    async def repair(self, client: Client, account: str, lost: ResultLost, send: Callable[[], Awaitable[Sent]]) -> Sent:
+    async def repair(self, client: Client, payer: Payer, lost: ResultLost, send: Callable[[], Awaitable[Sent]]) -> Sent:
         """Waits for a new result, and then calls `send`, which must look it up in the rows.
 
         Raises FileLost if the original is lost too, ProcessingFailed, and Unavailable.
         """
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
             for _ in range(MAX_ROUNDS):
-                loss = Loss(lost.job_id, lost.key, account)
+                loss = Loss(lost.job_id, lost.key, payer)
                 if image_id := await waiting.wait_for(self._starts, loss):
-                    async with self._limits.waits.slot(account):
+                    async with self._limits.waits.slot(payer):
                         await waiting.wait_for(self._waits, (image_id, loss))
                 try:
                     return await send()
@@ -83,14 +83,14 @@ class ResultRepairs:
         """Whether a download has just broken off, so that the next one would, too."""
         return bool(self._damaged.get(key))
 
-    async def watch(self, chunks: AsyncIterator[bytes], account: str) -> AsyncGenerator[bytes, None]:
+    async def watch(self, chunks: AsyncIterator[bytes], payer: Payer) -> AsyncGenerator[bytes, None]:
         """Starts the repair if a loss shows only during a download, which then breaks off."""
         try:
             async for chunk in chunks:
                 yield chunk
         except ResultLost as lost:
             self._damaged.put(lost.key, True)
-            await self._starts.run(Loss(lost.job_id, lost.key, account))
+            await self._starts.run(Loss(lost.job_id, lost.key, payer))
             raise
 
     async def _start(self, loss: Loss) -> UUID | None:
@@ -104,8 +104,8 @@ class ResultRepairs:
         if refusal := self._refusals.get(loss.key):
             raise Unavailable(*refusal)
         self._ports.blobs.check_free_space()
-        is_for_link = loss.account == visitors_of(rendition.owner)
-        async with self._limits.changes.slot(loss.account):
+        is_for_link = loss.payer == Payer(rendition.owner, Party.VISITORS)
+        async with self._limits.changes.slot(loss.payer):
             try:
                 await self._check_not_degraded(loss.key)
                 await repair_result(self._ports, rendition, self._stale_after, is_request=True, is_for_link=is_for_link)
@@ -147,6 +147,6 @@ class ResultRepairs:
 
     async def _rendition_of(self, loss: Loss) -> Rendition | None:
         """Returns None if the object was deleted or replaced, which is no loss."""
-        async with self._limits.reads.slot(loss.account):
+        async with self._limits.reads.slot(loss.payer):
             job = await self._ports.images.job(loss.job_id)
         return job.rendition if job and job.rendition.result and job.rendition.result.key == loss.key else None

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
 
+from common.domain.accounts.payer import Payer
 from common.errors import VariantLost
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -26,7 +27,7 @@ from common.ports.work_limits import WorkLimits
 from common.runtime.scratch import restore_scratch_folder
 from gateway.images.fetch_content import PART_BYTES, Content, damaged_variant, opened
 
-# For one process. One account may use half of it.
+# For one process. One payer may use half of it.
 MAX_BYTES = 2 * 1024**3
 KEEP_SECONDS = 30.0
 
@@ -41,7 +42,7 @@ class _File:
     """
 
     path: Path
-    account: str
+    payer: Payer
     size_bytes: int
     filling: asyncio.Task[bool]
     remove: "weakref.finalize[..., VariantFiles]"
@@ -55,17 +56,17 @@ class VariantFiles:
         self._ports = ports
         self._limits = limits
         self._files: dict[tuple[str, str], _File] = {}
-        self._used_bytes: Counter[str] = Counter()
+        self._used_bytes: Counter[Payer] = Counter()
 
     @asynccontextmanager
     async def open(
-        self, account: str, content: Content, part: range | None, read_bytes: int
+        self, payer: Payer, content: Content, part: range | None, read_bytes: int
     ) -> AsyncIterator[AsyncIterator[bytes] | None]:
         """Yields the chunks of the variant or of its part, or None if there is no room for its file.
 
         Raises Unavailable, which is a VariantLost if the object is gone or damaged.
         """
-        file = self._files.get((content.key, content.sha256)) or self._add(account, content)
+        file = self._files.get((content.key, content.sha256)) or self._add(payer, content)
         if file is None:
             yield None
             return
@@ -78,7 +79,7 @@ class VariantFiles:
         finally:
             file.downloads -= 1
 
-    def _add(self, account: str, content: Content) -> _File | None:
+    def _add(self, payer: Payer, content: Content) -> _File | None:
         name = (content.key, content.sha256)
         size_bytes = content.size_bytes
         free_bytes = 0
@@ -87,12 +88,12 @@ class VariantFiles:
             free_bytes = shutil.disk_usage(tempfile.gettempdir()).free
         # Uploads need that disk too.
         max_bytes = min(MAX_BYTES, free_bytes // 2)
-        if self._used_bytes.total() + size_bytes > max_bytes or self._used_bytes[account] + size_bytes > MAX_BYTES // 2:
+        if self._used_bytes.total() + size_bytes > max_bytes or self._used_bytes[payer] + size_bytes > MAX_BYTES // 2:
             return None
         path = Path(tempfile.gettempdir(), f"variant-{uuid4().hex}")
-        filling = asyncio.create_task(self._fill(account, content, path))
-        file = self._files[name] = _File(path, account, size_bytes, filling, weakref.finalize(self, _unlink, path))
-        self._used_bytes[account] += size_bytes
+        filling = asyncio.create_task(self._fill(payer, content, path))
+        file = self._files[name] = _File(path, payer, size_bytes, filling, weakref.finalize(self, _unlink, path))
+        self._used_bytes[payer] += size_bytes
 
         def keep_or_remove(_: object) -> None:
             error = None if filling.cancelled() else filling.exception()
@@ -105,10 +106,10 @@ class VariantFiles:
         filling.add_done_callback(keep_or_remove)
         return file
 
-    async def _fill(self, account: str, content: Content, path: Path) -> bool:
+    async def _fill(self, payer: Payer, content: Content, path: Path) -> bool:
         digest = hashlib.sha256()
         batch = bytearray()
-        async with self._limits.transfers.slot(account), opened(self._ports, content, None, PART_BYTES) as blob:
+        async with self._limits.transfers.slot(payer), opened(self._ports, content, None, PART_BYTES) as blob:
             left_bytes = content.size_bytes
             async for chunk in blob.chunks:
                 batch += chunk
@@ -133,7 +134,7 @@ class VariantFiles:
 
     def _remove(self, name: tuple[str, str]) -> None:
         file = self._files.pop(name)
-        self._used_bytes[file.account] -= file.size_bytes
+        self._used_bytes[file.payer] -= file.size_bytes
         file.remove()
 
 

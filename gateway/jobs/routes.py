@@ -71,7 +71,7 @@ async def cancel_jobs(caller: Caller, gateway: InGateway, request: Request) -> R
     check_may_cancel(caller)
     body = await json_body(request, CancellationRequest)
     query = body.model_dump_json(exclude={"cursor"})
-    async with gateway.limits.bulk_changes.slot(caller.subject):
+    async with gateway.limits.bulk_changes.slot(caller.payer):
         start, before = (
             (await gateway.ports.upkeep.now(), None) if body.cursor is None else json_in(body.cursor, _PASS, query)
         )
@@ -98,7 +98,7 @@ async def job_page(
     require_json(request.headers)
     check_may_list(caller)
     start = None if cursor is None else job_in(cursor, JOBS, state, owner)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         items, following = await list_jobs(gateway.ports, state, owner, start, limit)
     return json_response(
         JobPage(items=items, next_cursor=cursor_of_job(following, JOBS, state, owner) if following else None)

@@ -60,14 +60,14 @@ async def check_link(
     check_models(steps, policy)
     expected_bytes_of(image, steps, policy)
     if steps.marks:
-        async with limits.reads.slot(caller.subject):
+        async with limits.reads.slot(caller.payer):
             made = await ports.renditions.rendition(image.id, steps.canonical)
             if made is None or made.result is None:
                 await check_with_marks(ports, image, steps, policy)
-        async with limits.changes.slot(caller.subject):
+        async with limits.changes.slot(caller.payer):
             await keep_marks(ports, image.owner, [steps])
     if image.copy:
-        async with limits.changes.slot(caller.subject):
+        async with limits.changes.slot(caller.payer):
             await keep_original(ports, image)
             if not await ports.keys.mark_linked(image.id):
                 raise ImageNotFound

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from uuid import UUID
 
-from common.domain.accounts.principal import VISITORS, visitors_of
+from common.domain.accounts.payer import ANY_VISITOR, Party, Payer
 from common.domain.delivery.link import Link, seconds_left
 from common.domain.images.image import Priority, Upload
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus, Rendition
@@ -150,7 +150,7 @@ class LinkedPictures:
                 except _RenditionNeeded as needed:
                     link = needed.link
                 view_of(viewer, link.upload.standing)
-                async with self._limits.waits.slot(visitors_of(link.upload.owner)):
+                async with self._limits.waits.slot(Payer(link.upload.owner, Party.VISITORS)):
                     try:
                         picture = await waiting.wait_for(self._additions, link)
                     except TooManyRenditions as full:
@@ -167,7 +167,7 @@ class LinkedPictures:
         if picture.is_final:
             return picture
         view_of(viewer, picture.standing)
-        async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
+        async with self._limits.waits.slot(Payer(picture.rendition.owner, Party.VISITORS)):
             return await waiting.wait_for(self._waits, key)
 
     async def _add_and_wait(self, link: _NewLink) -> LinkedPicture:
@@ -177,9 +177,9 @@ class LinkedPictures:
         """
         job = self._new_job(link.upload, link.steps)
         limit = self._limits.new_links
-        async with limit.slot(visitors_of(job.owner), estimated_seconds=estimated_seconds(job)):
+        async with limit.slot(Payer(job.owner, Party.VISITORS), estimated_seconds=estimated_seconds(job)):
             if link.upload.is_copy:
-                async with self._limits.fetches.slot(visitors_of(job.owner)):
+                async with self._limits.fetches.slot(Payer(job.owner, Party.VISITORS)):
                     await keep_original(self._ports, link.upload)
             changes = self._ports.notifier.subscribe(job.image_id)
             picture = await self._cache.load(link.key, partial(self._add, link, job), changes)
@@ -233,14 +233,14 @@ class LinkedPictures:
                 parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
             )
         find = partial(self._ports.renditions.linked, image_id)
-        async with self._limits.reads.slot(VISITORS):
+        async with self._limits.reads.slot(ANY_VISITOR):
             linked = await find(steps.canonical)
         if linked is None:  # a picture that is beyond the limits is stored under smaller steps
             upload = await self._upload(image_id)
             possible_steps = shrink_unless_exact(steps, upload, self._policy)
             if possible_steps != steps:
                 steps = possible_steps
-                async with self._limits.reads.slot(VISITORS):
+                async with self._limits.reads.slot(ANY_VISITOR):
                     linked = await find(steps.canonical)
         if linked is None and stale:
             # The picture gave way. Choose its steps afresh, as a gateway does that never saw it.
@@ -253,7 +253,7 @@ class LinkedPictures:
         _check_anybody_may_see(standing)
         # A named rendition is its owner's to retry.
         if rendition.asked_by is AskedBy.LINK and _lacked_file(rendition):
-            async with self._limits.changes.slot(visitors_of(rendition.owner)):
+            async with self._limits.changes.slot(Payer(rendition.owner, Party.VISITORS)):
                 rendition = await retry_picture(self._ports, rendition.id, self._policy) or rendition
         return await self._with_body(LinkedPicture(rendition, standing, key=key), stale)
 
@@ -276,7 +276,7 @@ class LinkedPictures:
     @asynccontextmanager
     async def _writing(self, owner: str) -> AsyncIterator[None]:
         with self._limits.new_links.working():
-            async with self._limits.changes.slot(visitors_of(owner)):
+            async with self._limits.changes.slot(Payer(owner, Party.VISITORS)):
                 yield
 
     async def _with_body(self, picture: LinkedPicture, known: LinkedPicture | None) -> LinkedPicture:
@@ -292,7 +292,7 @@ class LinkedPictures:
             return replace(picture, body=known.body)
         read = partial(self._ports.blobs.read, Bucket.PROCESSED, result.key, result.size_bytes + 1)
         with suppress(BlobNotFound, Unreadable):
-            async with self._limits.transfers.slot(visitors_of(rendition.owner)):
+            async with self._limits.transfers.slot(Payer(rendition.owner, Party.VISITORS)):
                 body = await read_object(self._ports.blobs, Bucket.PROCESSED, read)
             if hashlib.sha256(body).hexdigest() == result.sha256:
                 return replace(picture, body=body)
@@ -307,7 +307,7 @@ class LinkedPictures:
 
     async def _query_upload(self, image_id: UUID) -> Viewed:
         """Drops names and labels, which can take 100 kilobytes."""
-        async with self._limits.reads.slot(VISITORS):
+        async with self._limits.reads.slot(ANY_VISITOR):
             upload = await self._ports.images.upload(image_id)
         if upload is None:
             raise ImageNotFound
@@ -317,14 +317,14 @@ class LinkedPictures:
 
     async def _choose(self, image_id: UUID, choice: Choice) -> Processing:
         if choice.legacy:
-            async with self._limits.reads.slot(VISITORS):
+            async with self._limits.reads.slot(ANY_VISITOR):
                 stored = await self._ports.renditions.rendition(image_id, choice.legacy.canonical)
             if stored and stored.is_legacy and not stored.failure:
                 return choice.legacy
         if choice.for_photo is None:
             return choice.usual
         upload = await self._upload(image_id)
-        async with self._limits.transfers.slot(visitors_of(upload.owner)):
+        async with self._limits.transfers.slot(Payer(upload.owner, Party.VISITORS)):
             return choice.for_photo if await is_photo(self._ports, upload) else choice.usual
 
 

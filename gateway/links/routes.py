@@ -7,7 +7,7 @@ from typing import Annotated
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
-from common.domain.accounts.principal import visitors_of
+from common.domain.accounts.payer import Party, Payer
 from common.domain.delivery.link import PREFIX, Link, is_private
 from common.domain.images.label_checks import LONGEST_KEY, checked_key
 from common.domain.processings.presets import names_preset
@@ -149,7 +149,7 @@ The trash, earlier versions and the copies of sources are left out."""
     after = None if body.cursor is None else position_in(body.cursor, *query)
     items = []
     # The slot is held throughout, because a page can take megabytes of memory.
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         page = await list_images(gateway.ports, caller, wanted, after=after, limit=AT_ONCE)
         checked = await check_links(
             gateway.ports,
@@ -186,7 +186,9 @@ async def show_picture(request: Request) -> Response:
         try:
             return await _send(request, gateway, link, viewer, picture)
         except ResultLost as lost:
-            return await gateway.repairs.repair(client, visitors_of(picture.rendition.owner), lost, send_again)
+            return await gateway.repairs.repair(
+                client, Payer(picture.rendition.owner, Party.VISITORS), lost, send_again
+            )
     except ImageNotFound as error:
         return tagged_not_found(request, error, str(link.image_id))
 

@@ -106,7 +106,7 @@ class UrlTranslator:
         processing, picks_format = link.parse_link_steps(text)
         upload = Viewed.of_image(image)
         checkable = link.processing_to_check(processing, picks_format=picks_format)
-        async with self._limits.reads.slot(caller.subject):
+        async with self._limits.reads.slot(caller.payer):
             await check_with_marks(self._ports, upload, checkable, self._policy)
 
         locations = locations_of(parser, upload)
@@ -124,7 +124,7 @@ class UrlTranslator:
 
     async def _read_link(self, caller: Principal, parser: UrlParser, path: str) -> Translation:
         verified = verify_link(parser.link_keys, unquote(path))
-        async with self._limits.reads.slot(caller.subject):
+        async with self._limits.reads.slot(caller.payer):
             await get_image(self._ports, caller, verified.image_id)  # raises ImageNotFound for another's image
         return Translation(verified.image_id, link.link_steps_text(verified.steps, picks_format=verified.picks_format))
 

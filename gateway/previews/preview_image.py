@@ -101,12 +101,12 @@ class Previews:
         best = link_choices(steps, upload.for_pictures(), accept, self._policy)[0]
         if isinstance(best, Processing):
             return best
-        async with self._limits.transfers.slot(caller.subject):
+        async with self._limits.transfers.slot(caller.payer):
             return best.for_photo if best.for_photo and await is_photo(self._ports, upload) else best.usual
 
     async def _render(self, caller: Principal, upload: Upload, steps: Processing) -> Render:
         # No row records a large preview, so the sweep removes what a crash leaves.
-        call = WorkerCall(caller.subject, Account(upload.owner))
+        call = WorkerCall(caller.payer, Account(upload.owner))
         prefix = f"preview {uuid4()} "
         render = partial(
             render_on_worker, self._ports, self._limits, call, upload, steps, self._policy, key_prefix=prefix
@@ -114,7 +114,7 @@ class Previews:
         made = await render()
         if not isinstance(made.reply, Failure) or made.reply.code is not FailureCode.SOURCE_MISSING:
             return made
-        async with self._limits.changes.slot(caller.subject):
+        async with self._limits.changes.slot(caller.payer):
             lost = await find_mark(self._ports, upload.owner, made.reply.mark_id) if made.reply.mark_id else upload
             if lost is None or not lost.is_copy:
                 return made

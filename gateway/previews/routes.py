@@ -51,5 +51,5 @@ async def preview_image(
         await gateway.previews.discard(content)
         return Response(headers=headers)
     return await download(
-        gateway, caller.subject, content, None, headers, afterwards=partial(gateway.previews.discard, content)
+        gateway, caller.payer, content, None, headers, afterwards=partial(gateway.previews.discard, content)
     )

@@ -11,6 +11,7 @@ from pydantic import TypeAdapter, ValidationError
 from starlette.requests import ClientDisconnect
 
 from common.config.settings import Settings
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Priority
 from common.domain.images.label_checks import (
@@ -82,7 +83,7 @@ def form_fields(settings: Settings) -> FormFields:
 
 @asynccontextmanager
 async def received_form(
-    request: Request, gateway: Gateway, owner: str, fields: FormFields, max_bytes: int
+    request: Request, gateway: Gateway, payer: Payer, fields: FormFields, max_bytes: int
 ) -> AsyncIterator[ReceivedForm]:
     """Reads the request's form, as `receive_form` does.
 
@@ -91,7 +92,7 @@ async def received_form(
     declared = request.headers.get("Content-Length", "")
     content_type = request.headers.get("Content-Type", "")
     length = int(declared) if declared.isdecimal() else None
-    with gateway.limits.spool(owner, length) as spool:
+    with gateway.limits.spool(payer, length) as spool:
         async with body_in_time(request, gateway) as body:
             form = await receive_form(body, content_type, length, max_bytes, fields, spool)
         await check_client_stayed(request, gateway)

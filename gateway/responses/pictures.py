@@ -12,7 +12,8 @@ from uuid import UUID
 
 from fastapi import Request, Response
 
-from common.domain.accounts.principal import Principal, visitors_of
+from common.domain.accounts.payer import Party, Payer
+from common.domain.accounts.principal import Principal
 from common.domain.delivery.link import seconds_left
 from common.errors import ImageNotFound, NotYetPublic, ResultLost
 from common.formats import Format
@@ -55,7 +56,7 @@ async def content_response(
     head = _head_of(request, content, {**headers, "Content-Disposition": name})
     if head.status == 304 or request.method == "HEAD":
         return Response(status_code=head.status, headers=head.headers)
-    return await download(gateway, caller.subject, content, head.part, head.headers)
+    return await download(gateway, caller.payer, content, head.part, head.headers)
 
 
 async def result_response(
@@ -80,7 +81,7 @@ async def result_response(
         return await content_response(request, gateway, caller, content, headers)
     except ResultLost as lost:
         drop_traceback(lost)
-        return await gateway.repairs.repair(HttpRequester(request), caller.subject, lost, send_again)
+        return await gateway.repairs.repair(HttpRequester(request), caller.payer, lost, send_again)
 
 
 async def picture_response(
@@ -92,7 +93,7 @@ async def picture_response(
     *,
     as_missing: bool = False,
     is_lost: bool = False,
-    account: str | None = None,
+    payer: Payer | None = None,
     made_at: datetime | None = None,
 ) -> Response:
     """Responds with a picture that anybody may see and cache, by a link or by its path.
@@ -101,7 +102,7 @@ async def picture_response(
         body: The picture, if it is in memory.
         as_missing: The picture is shown in place of a missing one, so it is sent whole with the status 404.
         is_lost: The stored picture is known to be gone. Raises ResultLost, unless the headers alone will do.
-        account: Whose limits the download counts against. By default, those that the owner's visitors share.
+        payer: Whose limits the download counts against. By default, those that the owner's visitors share.
         made_at: The time for Last-Modified.
     """
     head = _head_of_missing(content, headers) if as_missing else _head_of(request, content, headers, made_at)
@@ -115,11 +116,11 @@ async def picture_response(
             body = body[head.part.start : head.part.stop]
         return Response(body, head.status, head.headers)
 
-    account = account or visitors_of(content.owner)
+    payer = payer or Payer(content.owner, Party.VISITORS)
     if content.is_variant:
-        response = await _download_variant(gateway, account, content, head.part, head.headers)
+        response = await _download_variant(gateway, payer, content, head.part, head.headers)
     else:
-        response = await download(gateway, account, content, head.part, head.headers)
+        response = await download(gateway, payer, content, head.part, head.headers)
     if as_missing:
         response.status_code = head.status
     return response
@@ -208,7 +209,7 @@ def _head_of_missing(content: Content, headers: Mapping[str, str]) -> _Head:
 
 async def download(
     gateway: Gateway,
-    account: str,
+    payer: Payer,
     content: Content,
     part: range | None,
     headers: Mapping[str, str],
@@ -231,27 +232,27 @@ async def download(
             held.push_async_callback(afterwards)
 
         # A download slot is held to the end. A transfer slot is held only while the object store is at work.
-        await held.enter_async_context(limits.downloads.slot(account))
+        await held.enter_async_context(limits.downloads.slot(payer))
         read_bytes = _read_bytes(gateway)
-        async with limits.transfers.slot(account):
+        async with limits.transfers.slot(payer):
             blob = await held.enter_async_context(opened_in_parts(gateway.ports, content, part, read_bytes))
-        chunks = await held.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, account)))
+        chunks = await held.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, payer)))
 
         # Damage that shows halfway can't become an error response, but it can start a repair.
-        watched_chunks = await held.enter_async_context(aclosing(gateway.repairs.watch(chunks, account)))
+        watched_chunks = await held.enter_async_context(aclosing(gateway.repairs.watch(chunks, payer)))
         return Streamed(watched_chunks, held.pop_all(), 206 if part else 200, headers)
 
 
 async def _download_variant(
-    gateway: Gateway, account: str, content: Content, part: range | None, headers: Mapping[str, str]
+    gateway: Gateway, payer: Payer, content: Content, part: range | None, headers: Mapping[str, str]
 ) -> Streamed:
     """Sends a variant from a temporary file whose checksum has been compared, or else from the object store.
 
     Raises VariantLost, and what `download` does.
     """
     async with AsyncExitStack() as held:
-        await held.enter_async_context(gateway.limits.downloads.slot(account))
-        temporary_file = gateway.variant_files.open(account, content, part, _read_bytes(gateway))
+        await held.enter_async_context(gateway.limits.downloads.slot(payer))
+        temporary_file = gateway.variant_files.open(payer, content, part, _read_bytes(gateway))
         chunks = await held.enter_async_context(temporary_file)
         if chunks:
             return Streamed(chunks, held.pop_all(), 206 if part else 200, headers)
@@ -260,7 +261,7 @@ async def _download_variant(
     # (RFC 9110, 14.2).
     whole_headers = {name: value for name, value in headers.items() if name != "Content-Range"}
     whole_headers["Content-Length"] = str(content.size_bytes)
-    return await download(gateway, account, content, part=None, headers=whole_headers)
+    return await download(gateway, payer, content, part=None, headers=whole_headers)
 
 
 def _read_bytes(gateway: Gateway) -> int:

@@ -18,7 +18,7 @@ from gateway.state import MAX_HELD_RENDITIONS, Gateway
 async def respond_at_once(request: Request, gateway: Gateway, caller: Principal, image: Image) -> Response:
     """Responds to an upload for which `will_wait` is false."""
     # This doesn't wait. It only answers a `Prefer` header, if there is one.
-    image, headers = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image.id))
+    image, headers = await awaited(request, gateway, caller.payer, image, partial(gateway.image, caller, image.id))
     return await _response(gateway, image, headers)
 
 
@@ -29,12 +29,12 @@ async def respond_after_wait(request: Request, gateway: Gateway, caller: Princip
     """
     # The upload is accepted, whatever happens during the wait.
     with suppress(Unavailable, ImageNotFound):
-        latest, headers = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image.id))
+        latest, headers = await awaited(request, gateway, caller.payer, image, partial(gateway.image, caller, image.id))
         if not latest.is_abridged:
             return await _response(gateway, latest, headers)
 
         # With all its renditions, the image can be as large as a page of search results, so it shares their limit.
-        async with gateway.limits.searches.slot(caller.subject):
+        async with gateway.limits.searches.slot(caller.payer):
             whole = await gateway.whole_image(caller, image.id)
             return await _response(gateway, whole, headers)
     return await _response(gateway, image, {})

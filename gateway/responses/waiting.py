@@ -13,7 +13,7 @@ from functools import partial
 from fastapi import Request
 from starlette.datastructures import Headers
 
-from common.domain.accounts.principal import Principal
+from common.domain.accounts.payer import Payer
 from common.domain.images.image import Image
 from common.observability.telemetry import WAIT_SECONDS, WAITS
 from gateway.http.streaming import disconnected
@@ -34,19 +34,15 @@ def wait_seconds(headers: Headers) -> int | None:
     return min(LONGEST_WAIT_SECONDS, int(found[1])) if found else None
 
 
-def will_wait(request: Request, gateway: Gateway, caller: Principal, image: Awaited) -> bool:
+def will_wait(request: Request, gateway: Gateway, payer: Payer, image: Awaited) -> bool:
     """Returns whether `awaited` would wait, if it were called now."""
-    return (
-        bool(wait_seconds(request.headers))
-        and not image.status.is_final
-        and gateway.limits.waits.is_free_for(caller.subject)
-    )
+    return bool(wait_seconds(request.headers)) and not image.status.is_final and gateway.limits.waits.is_free_for(payer)
 
 
 async def awaited(
     request: Request,
     gateway: Gateway,
-    caller: Principal,
+    payer: Payer,
     image: Awaited,
     read: Callable[[], Awaitable[Awaited]],
     is_final: Callable[[Awaited], bool] = has_final_status,
@@ -61,10 +57,10 @@ async def awaited(
     if seconds is None:
         return image, {}
     if seconds and not is_final(image):
-        if not gateway.limits.waits.is_free_for(caller.subject):
+        if not gateway.limits.waits.is_free_for(payer):
             WAITS.labels("declined").inc()
             return image, {}
-        async with gateway.limits.waits.slot(caller.subject):
+        async with gateway.limits.waits.slot(payer):
             started = time.perf_counter()
             try:
                 image = await _wait(request, gateway, image, read, seconds, is_final)

@@ -8,12 +8,12 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from typing import cast
 
+from common.domain.accounts.payer import Party, Payer
 from common.domain.sources.source import SourcePath
 from common.errors import OriginFailed, OriginRefused, TooLarge, too_large
 from common.ports import Ports
 from common.ports.origin import LocalOrigin, OriginFile
 from common.ports.work_limits import ReceivedFile, WorkLimits
-from gateway.sources.unsigned_budget import fetch_account
 from gateway.uploads.accept_upload import UploadPolicy, receive_file
 from gateway.uploads.upload_request import StoredFile
 
@@ -52,7 +52,7 @@ class Downloader:
         origin = self._ports.origins[path.source.name]
         condition = validator.removeprefix(path.fingerprint)
         download = None
-        async with self._limits.fetches.slot(path.source.name), AsyncExitStack() as cleanup:
+        async with self._limits.fetches.slot(Payer(path.source.name, Party.SOURCE)), AsyncExitStack() as cleanup:
             async with origin.open(path.path, condition, path.target) as opened:
                 if opened is not None:
                     file = await self._receive(cleanup, path, opened, in_place=in_place)
@@ -72,7 +72,7 @@ class Downloader:
             folder = cast(LocalOrigin, self._ports.origins[path.source.name])
             return await cleanup.enter_async_context(_hash_in_place(folder, path, opened))
 
-        spool = cleanup.enter_context(self._limits.spool(fetch_account(path.source.owner), opened.size_bytes))
+        spool = cleanup.enter_context(self._limits.spool(Payer(path.source.owner, Party.FETCHES), opened.size_bytes))
         file = await receive_file(spool, opened.chunks, path.path, self._policy.max_file_bytes)
         if not file.size_bytes:
             raise OriginRefused("empty", "its file is empty")

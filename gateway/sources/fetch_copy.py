@@ -17,6 +17,7 @@ from typing import NamedTuple, cast
 
 import structlog
 
+from common.domain.accounts.payer import Party, Payer
 from common.domain.images.image import Image, OriginCopy, Priority, Upload
 from common.domain.images.upload_options import UploadOptions
 from common.domain.sources.fetch import Finding
@@ -45,7 +46,6 @@ from gateway.sources.download_file import Download, Downloader
 from gateway.sources.firewalls import Firewalls
 from gateway.sources.opt_in_formats import measure_for_source
 from gateway.sources.store_copy import CopyStorer
-from gateway.sources.unsigned_budget import fetch_account
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_upload, count_accepted
 from gateway.uploads.store_upload import store_original
 from gateway.uploads.upload_request import UploadRequest
@@ -180,7 +180,7 @@ class CopyFetcher:
         content = download.file.content
         held = NEW_FILES.hold(image.id, content) if isinstance(content, bytes) else None
         if held is None:
-            async with self._limits.transfers.slot(fetch_account(image.owner)):
+            async with self._limits.transfers.slot(Payer(image.owner, Party.FETCHES)):
                 await store_original(self._ports, image, download.file, durable=False)
         return held
 
@@ -240,7 +240,7 @@ class CopyFetcher:
     async def _store_again(self, path: SourcePath, copy: Upload, content: bytes | Path) -> None:
         """Repairs a copy's stored file. A folder's copy has one only if a link or the like has pinned the copy."""
         if not path.source.is_folder or await self._ports.keys.is_pinned(copy.id):
-            async with self._limits.transfers.slot(fetch_account(path.source.owner)):
+            async with self._limits.transfers.slot(Payer(path.source.owner, Party.FETCHES)):
                 await self._ports.blobs.put(Bucket.RAW, copy.raw_key, content, copy.content_type)
 
     async def _wait_for_check(self, replacement: Image) -> None:
@@ -330,7 +330,7 @@ class CopyFetcher:
             file=download.file,
             options=options,
             request_id=structlog.contextvars.get_contextvars()["request_id"],
-            sender=fetch_account(source.owner),
+            payer=Payer(source.owner, Party.FETCHES),
             measure=lambda _, kind: measure_for_source(self._ports, self._limits, source, download.file.content, kind),
         )
 

@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Literal, NamedTuple
 
+from common.domain.accounts.payer import Party, Payer
 from common.domain.images.image import RawObject, Upload
 from common.domain.images.image_keys import AnyUpload
 from common.domain.images.rendition import Failure, FailureCode, Measured
@@ -29,7 +30,7 @@ from gateway.images.fetch_content import processing_failed
 from gateway.links.auto_format import is_photo
 from gateway.sources.recent_failures import render_failure
 from gateway.sources.records import Records
-from gateway.sources.unsigned_budget import Visitor, VisitorBill, fetch_account
+from gateway.sources.unsigned_budget import Visitor, VisitorBill
 
 # The formats whose EXIF orientation a URL can switch off. HEIC and AVIF aren't among them: their rotation is part of
 # the picture, and imgproxy always applies it.
@@ -95,7 +96,7 @@ class FileFacts:
         reply = self._records.image(upload.id).pages.get(page) or self.failure_of(upload, page)
         if reply is None:
             await VisitorBill(self._ports, visitor).admit()
-            async with self._limits.waits.slot(visitor.account):
+            async with self._limits.waits.slot(visitor.payer):
                 reply = await self._measurements.run(_PageRequest(upload, page, visitor))
         if isinstance(reply, Failure):
             raise processing_failed(reply.code, reply.detail)
@@ -125,31 +126,31 @@ class FileFacts:
     async def _read(self, fact: _FactRequest) -> int:
         """Reads a fact from the file, and keeps it in the image's record."""
         upload = fact.upload
-        account = fetch_account(upload.owner)
-        async with self._limits.transfers.slot(account):
+        payer = Payer(upload.owner, Party.FETCHES)
+        async with self._limits.transfers.slot(payer):
             if fact.name == "orientation":
-                value = await self._read_orientation(upload, account)
+                value = await self._read_orientation(upload, payer)
             else:
                 value = await is_photo(self._ports, upload)
         with self._records.changing_image(upload.id) as record:
             record.facts[fact.name] = value
         return value
 
-    async def _read_orientation(self, upload: Upload, account: str) -> int:
+    async def _read_orientation(self, upload: Upload, payer: Payer) -> int:
         async with located_original(self._ports, upload) as file:
             with temporary_paths() as new_path:
                 try:
                     content = await fetch_file(self._ports, file, new_path) if isinstance(file, RawObject) else file
                 except (BlobNotFound, RenderInterrupted):
                     raise FileLost from None
-                header = await self._limits.in_thread(account, partial(inspect, content, self._policy.limits))
+                header = await self._limits.in_thread(payer, partial(inspect, content, self._policy.limits))
                 return header.orientation
 
     async def _measure(self, request: _PageRequest) -> Measured | Failure:
         """Has a worker measure a page, and keeps the size or the failure in the image's record."""
         upload, page, visitor = request
         bill = VisitorBill(self._ports, visitor, paid=1)  # `at_page` has paid the advance
-        call = WorkerCall(visitor.account, visitor.workers_account(upload.owner), LONGEST_WAIT_SECONDS, bill=bill)
+        call = WorkerCall(visitor.payer, visitor.workers_account(upload.owner), LONGEST_WAIT_SECONDS, bill=bill)
         reply = await measure_on_worker(self._ports, self._limits, call, upload, page)
         if isinstance(reply, Measured):
             with self._records.changing_image(upload.id) as record:

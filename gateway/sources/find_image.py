@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from common.domain.accounts.principal import VISITORS
+from common.domain.accounts.payer import ANY_VISITOR, Party, Payer
 from common.domain.sources.source import NO_PICTURE, SourcePath
 from common.domain.visibility.viewers import Viewed
 from common.domain.wrong_clock import is_far_ahead
@@ -184,7 +184,7 @@ class PathImages:
         Returns False if the origin's file can't be used, but the store still has the copy's own file.
         Raises what `find` does.
         """
-        path, state = await self._read_state(path, VISITORS)
+        path, state = await self._read_state(path, ANY_VISITOR)
         fetch = _SharedFetch(path, version="", purged_at=state.purged_at, state=state, restores_file=True)
         current_image = fetch.current_image
         if current_image is None or current_image.id != upload.id or current_image.copy is None:
@@ -221,7 +221,7 @@ class PathImages:
             upload = self._cached_image(path, request.version)
             if upload:
                 return [*candidates, _Candidate(path, PathState(upload, self._database_time()))]
-            candidates.append(await self._read_state(path, visitor.account))
+            candidates.append(await self._read_state(path, visitor.payer))
         if not any(each.state.holder for each in candidates):
             note_lookup(self._limits, visitor, is_stored=False)
         return candidates
@@ -237,14 +237,14 @@ class PathImages:
             return None
         return upload
 
-    async def _read_state(self, path: SourcePath, account: str) -> _Candidate:
+    async def _read_state(self, path: SourcePath, payer: Payer) -> _Candidate:
         """Reads the path's state from the database, and updates the path's record.
 
         A path with a query or a special spelling has a copy under a key of its own. But an upload, a window or a
         takedown at the plain path holds in every spelling. Raises ImageNotFound if a takedown has blocked the path.
         """
         owner = path.source.owner
-        async with self._limits.reads.slot(account):
+        async with self._limits.reads.slot(payer):
             state = await self._ports.paths.look_up(owner, path.plain.key)
             if state.holder and state.holder.is_copy and state.holder.standing.window.has_edges:
                 path = path.plain
@@ -351,9 +351,13 @@ class PathImages:
         fetch_limit = self._limits.signed_fetches if visitor.is_signed else self._limits.unsigned_fetches
         # A first fetch is followed by a render, so take the render's slot now. If the workers are overloaded, the
         # request is then refused before it has stored a copy.
-        render_slot = nullcontext() if current_image else self._limits.renders.slot(visitor.source_account)
+        render_slot = nullcontext() if current_image else self._limits.renders.slot(visitor.source_payer)
         try:
-            async with spending_on_fetch(self._ports, visitor), render_slot, fetch_limit.slot(visitor.source.name):
+            async with (
+                spending_on_fetch(self._ports, visitor),
+                render_slot,
+                fetch_limit.slot(Payer(visitor.source.name, Party.SOURCE)),
+            ):
                 return await self._fetches.run(fetch)
         except RateLimited:
             if current_image is None:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 from uuid import UUID
 
+from common.domain.accounts.payer import Party, Payer
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.turn_cost import FETCHED_BYTES_PER_SECOND
@@ -153,7 +154,7 @@ class Variants:
         """Starts or joins the variant's render, and records how long the client has waited for queue and worker."""
         began = time.perf_counter()
         try:
-            async with self._limits.waits.slot(request.visitor.account):
+            async with self._limits.waits.slot(request.visitor.payer):
                 rendered = await waiting.wait_for(self._renders, request)
         except BaseException:
             client.timings.add("queue", time.perf_counter() - began)
@@ -186,7 +187,7 @@ class Variants:
         if self._memory.get_stale(request.id) is None:
             await wait_to_look_up(limits.variant_lookups, visitor, limits.transfers, limits.reads)
         try:
-            async with limits.transfers.slot(visitor.account):
+            async with limits.transfers.slot(visitor.payer):
                 cached = await self._confirm_cached(request.id)
                 if cached:
                     return cached
@@ -226,12 +227,12 @@ class Variants:
             return None  # the variant's bytes may differ from those of a rendition with the same processing
         if request.upload.content_type == Format.SVG:
             return None  # a stored rendition of an SVG may be drawn wrongly, or still have its metadata
-        account = request.visitor.account
-        async with self._limits.reads.slot(account):
+        payer = request.visitor.payer
+        async with self._limits.reads.slot(payer):
             rendition = await self._ports.renditions.rendition(request.upload.id, request.steps.canonical)
         if rendition is None:
             return None
-        async with self._limits.transfers.slot(account):
+        async with self._limits.transfers.slot(payer):
             return await read_rendition(self._ports, rendition)
 
     # Rendering
@@ -264,7 +265,11 @@ class Variants:
         visitor = request.visitor
         call = self._plan_call(request)
         is_unsigned_video = Format(request.upload.content_type).is_video and not visitor.is_signed
-        video_slot = self._limits.unsigned_videos.slot(visitor.source.name) if is_unsigned_video else nullcontext()
+        video_slot = (
+            self._limits.unsigned_videos.slot(Payer(visitor.source.name, Party.SOURCE))
+            if is_unsigned_video
+            else nullcontext()
+        )
         async with video_slot:
             return await render_on_worker(
                 self._ports,
@@ -295,7 +300,7 @@ class Variants:
             bill = VisitorBill(self._ports, visitor, estimated_seconds + transfer_seconds)
 
         return WorkerCall(
-            sender=visitor.source_account,
+            payer=visitor.source_payer,
             account=visitor.workers_account(upload.owner),
             is_quick=True,
             cpu_seconds=cpu_seconds,
@@ -321,7 +326,7 @@ class Variants:
         A watermark that is fetched again gets a new id, which would outdate every variant that draws it.
         """
         for mark_id in mark_ids:
-            async with self._limits.changes.slot(visitor.account):
+            async with self._limits.changes.slot(visitor.payer):
                 await self._ports.keys.mark_linked(mark_id)
 
     # Storing
@@ -346,7 +351,7 @@ class Variants:
         """
         try:
             if variant.body:
-                async with self._limits.transfers.slot(request.visitor.account):
+                async with self._limits.transfers.slot(request.visitor.payer):
                     with stage("put"):
                         whole = variant.body + variant.trailer
                         await self._ports.blobs.put(

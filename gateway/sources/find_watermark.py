@@ -13,7 +13,7 @@ from uuid import UUID
 from common.dialects.hidden_in_marks import check_mark_at_path, check_mark_by_id
 from common.dialects.parsed_request import ParsedRequest
 from common.dialects.protections import covers_of
-from common.domain.accounts.principal import VISITORS
+from common.domain.accounts.payer import ANY_VISITOR
 from common.domain.images.image import Upload
 from common.domain.images.window import ALWAYS
 from common.domain.processings.processing import Processing
@@ -112,7 +112,7 @@ class Watermarks:
         """Returns any owner's image. It stays in memory only until it changes, because its key or its steps may."""
 
         async def read() -> Viewed:
-            async with self._limits.reads.slot(visitor.account):
+            async with self._limits.reads.slot(visitor.payer):
                 image = await self._ports.images.get(mark_id)
             if image is None:
                 raise ImageNotFound
@@ -129,7 +129,7 @@ class Watermarks:
         content_type = self._records.image(mark_id).content_type
         if content_type is not None:
             return content_type
-        async with self._limits.reads.slot(visitor.account):
+        async with self._limits.reads.slot(visitor.payer):
             mark = loaded or await find_mark(self._ports, visitor.source.owner, mark_id)
         if mark is None:
             return None  # this isn't remembered, because another owner's source may find the image
@@ -152,7 +152,7 @@ class Watermarks:
         mark = last_mark.upload
         if mark.copy is None or mark.copy.purged_at:
             return False
-        async with self._limits.reads.slot(VISITORS):
+        async with self._limits.reads.slot(ANY_VISITOR):
             current = await find_mark(self._ports, mark.owner, mark.id)
             path_states = [await self._ports.paths.look_up(mark.owner, each.key) for each in {path, last_mark.path}]
         # A copy whose file the origin has lost is marked as hidden. A copy that the owner has deleted is gone.

@@ -8,6 +8,7 @@ import time
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
+from common.domain.accounts.payer import Party, Payer
 from common.domain.images.image import OriginCopy
 from common.domain.sources.source import Source, SourcePath
 from common.ports import Ports
@@ -58,12 +59,12 @@ class Firewalls:
         """
         if empty_seconds < LONGEST_OUTAGE.total_seconds():
             return True
-        async with self._limits.fetches.slot(source.name):
+        async with self._limits.fetches.slot(Payer(source.name, Party.SOURCE)):
             return bool(await self._ports.paths.sample_copies(source.owner, source.key_prefix, LONGEST_OUTAGE, 1))
 
     async def _sample(self, key: _Lookback) -> Sample:
         source, lookback = key
-        async with self._limits.fetches.slot(source.name):
+        async with self._limits.fetches.slot(Payer(source.name, Party.SOURCE)):
             sample = await sample_origin(self._ports.paths, self._ports.origins[source.name], source, lookback)
         # Any other sample would hide pictures if a firewall began in the next seconds.
         if sample.is_firewall():

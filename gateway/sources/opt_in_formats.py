@@ -52,7 +52,7 @@ async def measure_for_source(
     account = visitor.workers_account(source.owner)
     bill = VisitorBill(ports, visitor, paid=1)
     try:
-        return await measure_file(ports, limits, content, visitor.account, account, bill=bill)
+        return await measure_file(ports, limits, content, visitor.payer, account, bill=bill)
     except (UnsupportedMedia, TooLarge):
         await VisitorBill(ports, visitor).charge(UNIT_SECONDS)  # the fetch pays the first unit only if it succeeds
         raise

@@ -22,12 +22,12 @@ async def wait_to_look_up(entrance: Slots, visitor: Visitor, *needed: Slots) -> 
     That takes microseconds on an idle gateway. The lookup itself holds no slot of the entrance, so those in a far store
     still overlap.
     """
-    async with entrance.slot(visitor.source_account):
+    async with entrance.slot(visitor.source_payer):
         await asyncio.sleep(0)
         for limit in needed:
-            if not limit.is_free_for(visitor.account):
-                entrance.narrow(visitor.source_account)
-            async with limit.slot(visitor.account):
+            if not limit.is_free_for(visitor.payer):
+                entrance.narrow(visitor.source_payer)
+            async with limit.slot(visitor.payer):
                 pass
 
 
@@ -39,6 +39,6 @@ def note_lookup(limits: WorkLimits, visitor: Visitor, *, is_stored: bool) -> Non
     """
     for entrance in (limits.path_lookups, limits.variant_lookups):
         if is_stored:
-            entrance.widen(visitor.source_account, MAX_TOGETHER)
+            entrance.widen(visitor.source_payer, MAX_TOGETHER)
         else:
-            entrance.narrow(visitor.source_account)
+            entrance.narrow(visitor.source_payer)

@@ -11,7 +11,7 @@ import asyncio
 import time
 from urllib.parse import quote
 
-from common.domain.accounts.principal import VISITORS
+from common.domain.accounts.payer import ANY_VISITOR
 from common.domain.images.image import Upload
 from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.sources.source import NO_PICTURE, SourcePath, decoded_path
@@ -109,13 +109,13 @@ class PathResolver:
         target = self._records.path(requested).target or requested.path
         if target == requested.path:
             return target
-        async with self._limits.reads.slot(VISITORS):
+        async with self._limits.reads.slot(ANY_VISITOR):
             state = await self._ports.paths.look_up(requested.source.owner, requested.key)
         return requested.path if state.purged_at else target
 
     async def _holder(self, path: SourcePath) -> Upload | None:
         """Returns the image that has the path's key."""
-        async with self._limits.reads.slot(VISITORS):
+        async with self._limits.reads.slot(ANY_VISITOR):
             return await self._ports.keys.by_key(path.source.owner, path.key)
 
 

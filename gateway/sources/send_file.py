@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import NamedTuple
 
 from common.dialects.url_parser import ParsedRequest
+from common.domain.accounts.payer import Party, Payer
 from common.domain.delivery.byte_range import ByteRange
 from common.domain.sources.file_types import FILE_TYPES, extension_of
 from common.domain.sources.protection_gaps import file_needs_signature, has_pictures
@@ -121,8 +122,9 @@ class SourceFiles:
         visitor = Visitor(source, request.is_signed, client.address)
         async with AsyncExitStack() as stack:
             if visitor.address:
-                await stack.enter_async_context(self._limits.files_of_client.slot(f"{source.name} {visitor.address}"))
-            await stack.enter_async_context(self._limits.files.slot(source.name))
+                stranger = Payer(f"{source.name} at {visitor.address}", Party.STRANGERS)
+                await stack.enter_async_context(self._limits.files_of_client.slot(stranger))
+            await stack.enter_async_context(self._limits.files.slot(Payer(source.name, Party.SOURCE)))
             try:
                 with client.timings.measure("fetch"):
                     file = await self._open_at_origin(stack, path, part, piece_bytes, is_signed=request.is_signed)
@@ -149,7 +151,7 @@ class SourceFiles:
     async def _state_of(self, path: SourcePath, visitor: Visitor) -> PathState:
         state = self._states.get(path)
         if state is None:
-            async with self._limits.reads.slot(visitor.account):
+            async with self._limits.reads.slot(visitor.payer):
                 state = await self._ports.paths.look_up(path.source.owner, path.source.key_prefix + path.path)
             self._states.put(path, state)
         return state
@@ -162,7 +164,7 @@ class SourceFiles:
         refused = self._refused.get(version)
         if refused is None:
             key = path.source.key_prefix + path.path
-            async with self._limits.reads.slot(visitor.account):
+            async with self._limits.reads.slot(visitor.payer):
                 refused = await self._ports.paths.refused_hashes(path.source.owner, key, file.file_bytes)
             self._refused.put(version, refused)
         if refused and (self._hashes.get(version) or await self._hashings.run(version)) in refused:

@@ -17,6 +17,7 @@ from typing import NamedTuple, TypeVar
 from uuid import UUID
 
 from common.dialects.url_parser import ParsedRequest
+from common.domain.accounts.payer import Payer
 from common.domain.ids import time_of
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.images.window import earliest
@@ -55,7 +56,7 @@ class ShownPicture(NamedTuple):
         body: The picture, if it is in memory.
         max_age_seconds: How long caches may keep it.
         is_fallback: The picture is the source's fallback, which stands in for a missing picture.
-        account: The account that the gateway's limits charge for sending the picture.
+        payer: The payer that the gateway's limits charge for sending the picture.
         image_ids: The ids of the original and of the watermarks.
         is_cacheable: False for a fallback that stands in for a picture that may be back in a moment.
         next_edge: When a window opens or closes, so that the URL shows something else.
@@ -66,7 +67,7 @@ class ShownPicture(NamedTuple):
     made_at: datetime
     max_age_seconds: int
     is_fallback: bool
-    account: str
+    payer: Payer
     image_ids: tuple[UUID, ...]
     is_cacheable: bool
     next_edge: datetime | None
@@ -173,7 +174,7 @@ class SourcePictures:
             made_at=variant.made_at,
             max_age_seconds=self._max_age_seconds(attempt, originals.image, variant),
             is_fallback=attempt.is_fallback,
-            account=visitor.account,
+            payer=visitor.payer,
             image_ids=(originals.image.upload.id, *mark_ids),
             is_cacheable=attempt.is_cacheable,
             next_edge=earliest(view.until, attempt.missing_until),

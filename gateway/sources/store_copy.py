@@ -7,6 +7,7 @@ import asyncio
 import random
 from contextlib import suppress
 
+from common.domain.accounts.payer import Party, Payer
 from common.domain.images.image import Upload
 from common.errors import Unavailable
 from common.observability.telemetry import log
@@ -16,7 +17,6 @@ from common.ports.blob_store import Bucket
 from common.ports.work_limits import WorkLimits
 from common.usecases.finish_deletion import is_deleted
 from gateway.images.new_files import NewFile
-from gateway.sources.unsigned_budget import fetch_account
 
 # The pauses before the further attempts to store a file. The file stays in memory meanwhile.
 STORE_AGAIN_SECONDS: tuple[float, ...] = (3, 27)
@@ -45,7 +45,7 @@ class CopyStorer:
     async def _put(self, copy: Upload, content: bytes) -> bool:
         """Makes one attempt, and returns whether the file is stored."""
         try:
-            async with self._limits.transfers.slot(fetch_account(copy.owner)):
+            async with self._limits.transfers.slot(Payer(copy.owner, Party.FETCHES)):
                 with span("store original", size_bytes=copy.size_bytes):
                     await self._ports.blobs.put(Bucket.RAW, copy.raw_key, content, copy.content_type, durable=False)
         except Unavailable as error:
@@ -67,7 +67,7 @@ class CopyStorer:
             is_stored = await file.storing
 
         with suppress(Unavailable):  # the sweep removes an object without a row
-            async with self._limits.reads.slot(fetch_account(copy.owner)):
+            async with self._limits.reads.slot(Payer(copy.owner, Party.FETCHES)):
                 is_gone = await is_deleted(self._ports, copy.id)
             if is_gone:
                 await self._ports.blobs.delete(Bucket.RAW, copy.raw_key)

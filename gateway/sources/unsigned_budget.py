@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
-from common.domain.accounts.principal import visitors_of
+from common.domain.accounts.payer import Party, Payer
 from common.domain.jobs.job import Account
 from common.domain.sources.source import Source
 from common.errors import RateLimited, Unavailable
@@ -45,29 +45,20 @@ class Visitor:
     address: str = field(default="", compare=False)
 
     @property
-    def account(self) -> str:
-        """The account that the gateway's limits charge."""
-        return visitors_of(self.source.owner) if self.is_signed else f"unsigned visitors of {self.source.owner}"
+    def payer(self) -> Payer:
+        return Payer(self.source.owner, Party.VISITORS if self.is_signed else Party.UNSIGNED_VISITORS)
 
     @property
-    def source_account(self) -> str:
-        """The account for the limits whose slots are held while the origin is awaited.
+    def source_payer(self) -> Payer:
+        """The payer for the limits whose slots are held while the origin is awaited.
 
         Each source has its own, so a stalled origin holds up no other source of its owner.
         """
-        return f"source:{self.source.name}/{self.account}"
+        return Payer(self.source.owner, self.payer.party, self.source.name)
 
     def workers_account(self, owner: str) -> Account:
         """Returns the account that the workers charge for a picture of this owner."""
         return Account(owner, is_linked=True, is_unsigned=not self.is_signed)
-
-
-def fetch_account(owner: str) -> str:
-    """Returns the account that the limits charge for an owner's fetches.
-
-    Anybody can cause a fetch. A separate account keeps a flood of fetches from delaying the owner's signed links.
-    """
-    return f"fetches for {owner}"
 
 
 @asynccontextmanager

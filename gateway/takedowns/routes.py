@@ -89,10 +89,10 @@ def takedowns_router() -> APIRouter:
 
 async def take_image_down(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """Trash the image and all others of its file, and keep that file out of your account and its sources."""
-    async with gateway.limits.reads.slot(caller.subject):
+    async with gateway.limits.reads.slot(caller.payer):
         file = await file_of_image(gateway.ports, caller, image_id)
     body = await json_body(request, TakedownRequest, MAX_BODY_BYTES) if has_body(request) else TakedownRequest()
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         return await _take_down(gateway, caller, file, body.reason)
 
 
@@ -102,7 +102,7 @@ async def take_url_down(caller: Caller, gateway: InGateway, request: Request) ->
     settings = gateway.settings
     finder = FileFinder(gateway.ports, gateway.sources, gateway.files)
     file = await finder.find(HttpRequester(request), caller, settings.url_parser, settings.base_url, body.url.strip())
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         return await _take_down(gateway, caller, file, body.reason)
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import partial
 from uuid import UUID
 
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Actor
 from common.domain.accounts.ticket import Ticket
 from common.domain.images.filenames import safe_name
@@ -18,20 +19,13 @@ from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.rate_limit import check_rate
-from gateway.tickets.check_ticket import (
-    check_owners_rate,
-    count_for_owner,
-    holders_of,
-    own_account,
-    upload_slot,
-    valid_ticket,
-)
+from gateway.tickets.check_ticket import check_owners_rate, count_for_owner, upload_slot, valid_ticket
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_format_allowed
 from gateway.uploads.measure_file import measure_file
 from gateway.uploads.upload_request import UploadRequest
 
-ReceiveFile = Callable[[str, int], AbstractAsyncContextManager[ReceivedFile]]
-"""Receives the file for an account, up to a number of bytes, and discards it on exit."""
+ReceiveFile = Callable[[Payer, int], AbstractAsyncContextManager[ReceivedFile]]
+"""Receives the file for a payer, up to a number of bytes, and discards it on exit."""
 
 
 async def accept_by_ticket(
@@ -50,15 +44,15 @@ async def accept_by_ticket(
     Raises InvalidTicket, TicketExpired, RateLimited, and what `accept_upload` does.
     """
     ticket = await valid_ticket(ports, limits, secret)
-    sender = holders_of(ticket.owner)
+    payer = ticket.holders
     if key is None:
         ticket.check_uploads_left()
-    await check_rate(ports, limits, own_account(ticket))
+    await check_rate(ports, limits, ticket.payer)
     if not ticket.is_used_up:
         await check_owners_rate(ports, limits, ticket.owner)
     # No header's key has a tab, so this can't be one of the owner's keys, or another ticket's.
     own_key = key and f"{ticket.id}\t{key}"
-    async with upload_slot(limits, ticket), receive(sender, min(ticket.max_bytes, policy.max_file_bytes)) as file:
+    async with upload_slot(limits, ticket), receive(payer, min(ticket.max_bytes, policy.max_file_bytes)) as file:
         options = stored_options(ticket)
         measure = partial(_measure_for_holder, ports, limits, ticket, file)
         upload = UploadRequest(
@@ -69,7 +63,7 @@ async def accept_by_ticket(
             actor=Actor(f"ticket:{ticket.id}", ticket.owner),
             idempotency_key=own_key,
             ticket_id=ticket.id,
-            sender=sender,
+            payer=payer,
             measure=measure,
         )
         accepted = await accept_upload(ports, limits, policy, upload)
@@ -93,21 +87,21 @@ async def _measure_for_holder(
     """
     options = stored_options(ticket)
     check_format_allowed(options, kind)
-    sender = holders_of(ticket.owner)
+    payer = ticket.holders
     filename = safe_name(file.filename, kind)
     for earlier_id in (each for each, name in ticket.sent_names.items() if name == filename):
-        async with limits.reads.slot(sender):
+        async with limits.reads.slot(payer):
             earlier = await ports.images.get(earlier_id)
         if earlier and earlier.sha256 == file.sha256:
             return Measured(width=earlier.width, height=earlier.height, pages=earlier.pages, duration=earlier.duration)
-    async with limits.changes.slot(sender):
+    async with limits.changes.slot(payer):
         await ports.tickets.reserve_upload(ticket.id, image_id, filename)
     try:
-        measured = await measure_file(ports, limits, file.content, sender, Account(sender))
+        measured = await measure_file(ports, limits, file.content, payer, Account(str(payer)))
         options.check_large_enough(measured.width, measured.height)
     except (Unavailable, InvalidParameter):
         with suppress(Unavailable, TicketExpired):
-            async with limits.changes.slot(sender):
+            async with limits.changes.slot(payer):
                 await ports.tickets.release_upload(ticket.id, image_id)
         raise
     return measured

@@ -12,6 +12,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from uuid import UUID
 
+from common.domain.accounts.payer import ANY_TICKET_HOLDER, Party, Payer
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import Ticket, hash_of
 from common.domain.confirmed_reads import confirmed_reads
@@ -31,7 +32,7 @@ async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_dire
 
     Raises InvalidTicket and TicketExpired.
     """
-    async with limits.reads.slot(holders_of("*")):
+    async with limits.reads.slot(ANY_TICKET_HOLDER):
         with confirmed_reads(enabled=False):  # anybody can ask, and must not cause a write
             ticket = await ports.tickets.ticket_with(hash_of(secret))
     if ticket is None or ticket.is_direct != is_direct or ticket.owner in limits.erasing:
@@ -40,24 +41,11 @@ async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_dire
     return ticket
 
 
-def own_account(ticket: Ticket) -> str:
-    """The account for a ticket's own rate and slots."""
-    return f"ticket {ticket.id}"
-
-
-def holders_of(owner: str) -> str:
-    """The account for the gateway's slots.
-
-    All holders share it, because a shop gives anybody as many tickets as they ask for.
-    """
-    return f"ticket holders of {owner}"
-
-
 @asynccontextmanager
 async def upload_slot(limits: WorkLimits, ticket: Ticket) -> AsyncIterator[None]:
     """Holds a slot for a holder's upload."""
     with hiding_the_owner():
-        async with limits.ticket_uploads.slot(own_account(ticket)), limits.uploads.slot(holders_of(ticket.owner)):
+        async with limits.ticket_uploads.slot(ticket.payer), limits.uploads.slot(ticket.holders):
             yield
 
 
@@ -84,7 +72,7 @@ async def check_owners_rate(ports: Ports, limits: WorkLimits, owner: str) -> Non
         return
     try:
         with suppress(Unavailable):
-            async with limits.reads.slot(holders_of(owner)):
+            async with limits.reads.slot(Payer(owner, Party.TICKET_HOLDERS)):
                 await ports.limiter.check(owner)
     except RateLimited:
         RATE_LIMITED.inc()
@@ -98,7 +86,7 @@ async def count_for_owner(ports: Ports, limits: WorkLimits, owner: str) -> None:
     """
     if ports.limiter is not None:
         with suppress(RateLimited, Unavailable):
-            async with limits.reads.slot(holders_of(owner)):
+            async with limits.reads.slot(Payer(owner, Party.TICKET_HOLDERS)):
                 await ports.limiter.admit(owner)
 
 
@@ -108,7 +96,7 @@ async def admit_reader(ports: Ports, limits: WorkLimits, secret: str, image_id: 
     Raises ImageNotFound, RateLimited, and what `valid_ticket` does.
     """
     ticket = await valid_ticket(ports, limits, secret)
-    await check_rate(ports, limits, own_account(ticket))
+    await check_rate(ports, limits, ticket.payer)
     if image_id not in ticket.image_ids:
         raise ImageNotFound
     return ticket
@@ -119,7 +107,7 @@ async def get_ticket_image(ports: Ports, limits: WorkLimits, ticket: Ticket, ima
 
     Raises ImageNotFound, also for a trashed image.
     """
-    async with limits.reads.slot(holders_of(ticket.owner)):
+    async with limits.reads.slot(ticket.holders):
         image = await get_image(ports, Principal(subject=ticket.owner), image_id)
     if image.is_trashed:
         raise ImageNotFound

@@ -5,6 +5,7 @@ import time
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import INCOMING, Ticket, hash_of, new_secret
 from common.domain.ids import uuid7
@@ -125,7 +126,7 @@ def _expiry(caller: Principal, seconds: int) -> datetime:
 
 
 async def _add(ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, options: UploadOptions) -> None:
-    async with limits.changes.slot(ticket.owner):
+    async with limits.changes.slot(Payer(ticket.owner)):
         await check_marks(ports, ticket.owner, options.renditions.values())
         await keep_marks(ports, ticket.owner, options.renditions.values())
         await ports.tickets.add_ticket(

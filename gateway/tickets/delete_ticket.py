@@ -15,7 +15,7 @@ async def delete_ticket(ports: Ports, limits: WorkLimits, caller: Principal, tic
 
     Raises ImageNotFound, also for another account's ticket.
     """
-    async with limits.changes.slot(caller.subject):
+    async with limits.changes.slot(caller.payer):
         ticket = await ports.tickets.ticket(ticket_id)
         if ticket is None or not caller.may_see(ticket.owner):
             raise ImageNotFound(NO_SUCH_TICKET)

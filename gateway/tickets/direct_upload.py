@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from uuid import UUID
 
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Actor, Principal
 from common.domain.accounts.ticket import Ticket
 from common.domain.images.image import Image
@@ -33,7 +34,7 @@ from common.ports.blob_store import Bucket
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.images.get_image import get_image
 from gateway.rate_limit import check_rate
-from gateway.tickets.check_ticket import holders_of, own_account, upload_slot, valid_ticket
+from gateway.tickets.check_ticket import upload_slot, valid_ticket
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, receive_file
 from gateway.uploads.restore_original import restore_original
 from gateway.uploads.upload_request import StoredFile, UploadRequest
@@ -79,7 +80,7 @@ async def complete_direct_upload(
 
 
 async def _find(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: UUID) -> Ticket:
-    async with limits.reads.slot(caller.subject):
+    async with limits.reads.slot(caller.payer):
         ticket = await ports.tickets.ticket(upload_id)
     if ticket and ticket.is_direct and caller.may_see(ticket.owner):
         if ticket.is_used_up or not ticket.has_ended(datetime.now(UTC)):
@@ -93,7 +94,7 @@ async def _find(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: 
 
 
 async def _image_of(ports: Ports, limits: WorkLimits, caller: Principal, ticket: Ticket) -> Image:
-    async with limits.reads.slot(caller.subject):
+    async with limits.reads.slot(caller.payer):
         return await get_image(ports, caller, ticket.image_ids[0])
 
 
@@ -104,7 +105,7 @@ async def _complete_again(
     with suppress(BlobNotFound, TooLarge):
         async with _fetched(ports, limits, policy, ticket, None) as file:
             if file.sha256 == image.sha256:
-                transfer_slot = limits.transfers.slot(ticket.owner)
+                transfer_slot = limits.transfers.slot(Payer(ticket.owner))
                 restored = await restore_original(ports, image, file, policy.renditions.stale_after, transfer_slot)
                 image = restored or image
         await _remove_incoming(ports, limits, ticket)
@@ -127,6 +128,7 @@ async def _accept(
     async def accept(file: ReceivedFile | StoredFile) -> Image:
         upload = UploadRequest(
             owner=ticket.owner,
+            payer=Payer(ticket.owner),
             file=file,
             options=stored_options(ticket),
             request_id=request_id,
@@ -141,7 +143,7 @@ async def _accept(
         return StoredFile(key=key, content=head, filename=ticket.filename, size_bytes=size_bytes, sha256=sha256)
 
     came_to_gateway = ticket.secret_hash is not None
-    async with limits.transfers.slot(ticket.owner):
+    async with limits.transfers.slot(Payer(ticket.owner)):
         head = await ports.blobs.head(Bucket.RAW, key, HEAD_BYTES, with_sha256=not came_to_gateway)
     # Whether the gateway or the store has checked the file when it arrived. Some stores ignore checksums.
     is_verified = head.size_bytes == size_bytes and (came_to_gateway or head.sha256 == sha256)
@@ -166,11 +168,11 @@ async def _accept(
 async def _fetched(
     ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, part: range | None
 ) -> AsyncIterator[ReceivedFile]:
-    owner = ticket.owner
+    payer = Payer(ticket.owner)
     max_bytes = policy.max_file_bytes
-    with limits.spool(owner, len(part) if part else ticket.max_bytes) as spool:
+    with limits.spool(payer, len(part) if part else ticket.max_bytes) as spool:
         async with (
-            limits.transfers.slot(owner),
+            limits.transfers.slot(payer),
             ports.blobs.open(Bucket.RAW, ticket.incoming_key, part, READ_BYTES) as blob,
         ):
             file = await receive_file(spool, blob.chunks, ticket.filename, max_bytes)
@@ -179,7 +181,7 @@ async def _fetched(
 
 async def _remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> None:
     with suppress(Unavailable):  # then the sweep removes it
-        async with limits.transfers.slot(ticket.owner):
+        async with limits.transfers.slot(Payer(ticket.owner)):
             await ports.blobs.delete(Bucket.RAW, ticket.incoming_key)
 
 
@@ -194,16 +196,16 @@ async def store_announced_file(
     """
     ticket = await valid_ticket(ports, limits, secret, is_direct=True)
     await admit_writer(ports, limits, ticket.owner)
-    sender = holders_of(ticket.owner)
+    payer = ticket.holders
     size_bytes = ticket.max_bytes
-    await check_rate(ports, limits, own_account(ticket))
+    await check_rate(ports, limits, ticket.payer)
     wrong = BadRequest(
         f"This isn't the announced file. Send its {size_bytes} bytes as the body, without a form around them."
     )
     if declared_length not in (None, str(size_bytes)):
         raise wrong
     async with upload_slot(limits, ticket):
-        with limits.spool(sender, size_bytes) as spool:
+        with limits.spool(payer, size_bytes) as spool:
             try:
                 async with open_body() as chunks:
                     file = await receive_file(spool, chunks, None, size_bytes)
@@ -212,7 +214,7 @@ async def store_announced_file(
             if (file.size_bytes, file.sha256) != (size_bytes, ticket.sha256):
                 raise wrong
             if not ticket.is_used_up:
-                async with limits.transfers.slot(sender):
+                async with limits.transfers.slot(payer):
                     await ports.blobs.put(Bucket.RAW, ticket.incoming_key, file.content, "application/octet-stream")
     try:
         await ports.accounts.check_writer()

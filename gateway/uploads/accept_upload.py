@@ -107,14 +107,14 @@ async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy,
     # In a thread: any other file that the gateway may parse itself.
     allowed = [kind for kind in request.options.allowed_formats if kind not in rules.missing_formats]
     with allowing(allowed):  # A refusal lists these formats.
-        outcome = await limits.in_thread(request.slot_account, check_unless_worker_needed)
+        outcome = await limits.in_thread(request.payer, check_unless_worker_needed)
     if isinstance(outcome, Image):
         return outcome
 
     # With a worker: it measures the file, and a thread checks the renditions against the result.
     measured = await _measure_on_worker(ports, limits, request, image_id, outcome.kind)
     measured_header = Header(kind=outcome.kind, size=(measured.width, measured.height))
-    return await limits.in_thread(request.slot_account, lambda: check_header(measured_header, measured))
+    return await limits.in_thread(request.payer, lambda: check_header(measured_header, measured))
 
 
 async def _measure_on_worker(
@@ -122,7 +122,7 @@ async def _measure_on_worker(
 ) -> Measured:
     if request.measure:
         return await request.measure(image_id, kind)
-    return await measure_file(ports, limits, request.file.content, request.slot_account, Account(request.owner))
+    return await measure_file(ports, limits, request.file.content, request.payer, Account(request.owner))
 
 
 def count_accepted(image: Image) -> None:

@@ -6,6 +6,7 @@ The address isn't logged or stored, because it may hold a secret.
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
 
+from common.domain.accounts.payer import Payer
 from common.errors import ImportFailed, too_large
 from common.ports import Ports
 from common.ports.work_limits import ReceivedFile, WorkLimits
@@ -28,6 +29,6 @@ async def downloaded(
         async with ports.downloader.open(url, owner) as download:
             if (download.size_bytes or 0) > policy.max_file_bytes:
                 raise too_large("image", policy.max_file_bytes)
-            spool = stack.enter_context(limits.spool(owner, download.size_bytes))
+            spool = stack.enter_context(limits.spool(Payer(owner), download.size_bytes))
             file = await receive_file(spool, download.chunks, filename or download.filename, policy.max_file_bytes)
         yield file

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from uuid import UUID
 
+from common.domain.accounts.payer import Payer
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Account
 from common.errors import TooLarge, UnsupportedMedia
@@ -27,18 +28,18 @@ async def measure_file(
     ports: Ports,
     limits: WorkLimits,
     content: bytes | Path,
-    sender: str,
+    payer: Payer,
     account: Account,
     page: int = 1,
     bill: Bill | None = None,
 ) -> Measured:
     """Returns the size of the file's picture, or of a PDF's page.
 
-    It takes a gateway slot of `sender`, and the workers charge `account`.
+    It takes a gateway slot of `payer`, and the workers charge `account`.
     Raises UnsupportedMedia if it is damaged, needs a password or an extra that the worker lacks. Raises TooLarge, and
     Unavailable if no worker replies in time.
     """
-    reply = await measure_on_worker(ports, limits, WorkerCall(sender, account, bill=bill), content, page)
+    reply = await measure_on_worker(ports, limits, WorkerCall(payer, account, bill=bill), content, page)
     if isinstance(reply, Failure):
         if reply.code in (FailureCode.CORRUPT_IMAGE, FailureCode.MISSING_EXTRA):
             raise UnsupportedMedia(reply.detail)

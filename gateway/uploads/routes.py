@@ -57,14 +57,14 @@ async def upload_image(caller: Caller, request: Request, key: KeyHeader = None) 
 
     # Every upload commits, even a repeated one. So its reads need no check of their own that the standby has the data.
     with confirmed_reads(enabled=False):
-        async with gateway.limits.uploads.slot(caller.subject):
+        async with gateway.limits.uploads.slot(caller.payer):
             if is_import:
                 image = await _accept_import(request, gateway, caller, key)
             else:
                 image = await _accept_form(request, gateway, caller, key)
 
             await note_if_client_left(request, gateway)
-            if not will_wait(request, gateway, caller, image):
+            if not will_wait(request, gateway, caller.payer, image):
                 return await respond_at_once(request, gateway, caller, image)
 
         image = abridged_if_large(image)
@@ -73,7 +73,7 @@ async def upload_image(caller: Caller, request: Request, key: KeyHeader = None) 
 
 async def _accept_form(request: Request, gateway: Gateway, caller: Principal, key: str | None) -> Image:
     fields = form_fields(gateway.settings)
-    async with received_form(request, gateway, caller.subject, fields, gateway.uploads.max_form_bytes) as form:
+    async with received_form(request, gateway, caller.payer, fields, gateway.uploads.max_form_bytes) as form:
         options = options_of(form, caller, gateway.settings)
         return await _accept_file(request, gateway, caller, key, form, options)
 
@@ -91,6 +91,7 @@ async def _accept_file(
 ) -> Image:
     upload_request = UploadRequest(
         owner=caller.subject,
+        payer=caller.payer,
         file=file,
         options=options,
         request_id=request.state.request_id,

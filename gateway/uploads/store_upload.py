@@ -69,7 +69,7 @@ async def store_upload(
         await _check_not_trashed(ports, limits, request, image)
 
     with limits.uploads.working():  # The limit on uploads counts these steps as load, but not the wait for the broker.
-        async with limits.transfers.slot(request.slot_account):
+        async with limits.transfers.slot(request.payer):
             await store_original(ports, image, request.file)
         added = await _commit_row(ports, rules, request, image, idempotency_key)
 
@@ -91,7 +91,7 @@ async def store_upload(
 async def _check_not_trashed(ports: Ports, limits: WorkLimits, request: UploadRequest, image: Image) -> None:
     if image.key is None:
         return
-    async with limits.reads.slot(request.slot_account):
+    async with limits.reads.slot(request.payer):
         if not await ports.paths.was_trashed(image.owner, image.key, image.sha256):
             return
         holder = await ports.keys.by_key(image.owner, image.key)
@@ -168,7 +168,7 @@ async def _use_earlier_image(
     if repeat.is_copy:
         # The image that has this key may be another file, so this upload can't restore it.
         return earlier
-    transfer_slot = limits.transfers.slot(request.slot_account)
+    transfer_slot = limits.transfers.slot(request.payer)
     restored = await restore_original(ports, earlier, request.file, rules.stale_after, transfer_slot)
     return restored or earlier
 

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import UUID
 
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Actor
 from common.domain.images.upload_options import UploadOptions
 from common.ports.work_limits import ReceivedFile
@@ -32,21 +33,15 @@ class UploadRequest:
         actor: Who is recorded if the image replaces another. None for a source's copy.
         idempotency_key: Lets the client repeat the upload, and get the same image.
         ticket_id: The ticket that the image counts against.
-        sender: The account whose slots the work takes, if not the owner's.
         measure: Takes the place of `measure_file` where the sender may be a stranger, who may not send every format.
     """
 
     owner: str
+    payer: Payer
     file: ReceivedFile | StoredFile
     options: UploadOptions
     request_id: str
     actor: Actor | None = None
     idempotency_key: str | None = None
     ticket_id: UUID | None = None
-    sender: str | None = None
     measure: Measure | None = None
-
-    @property
-    def slot_account(self) -> str:
-        """The account whose slots the work takes."""
-        return self.sender or self.owner

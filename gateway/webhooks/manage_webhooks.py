@@ -29,7 +29,7 @@ SECRET_BYTES = 32
 async def list_webhooks(ports: Ports, limits: WorkLimits, caller: Principal) -> Sequence[Webhook]:
     """Returns the caller's webhooks, and for an admin also those for everybody."""
     owners = [caller.subject, EVERYBODY] if caller.is_admin else [caller.subject]
-    async with limits.reads.slot(caller.subject):
+    async with limits.reads.slot(caller.payer):
         return await ports.webhooks.webhooks_of(owners)
 
 
@@ -38,7 +38,7 @@ async def find_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webh
 
     Raises WebhookNotFound, also if it is somebody else's.
     """
-    async with limits.reads.slot(caller.subject):
+    async with limits.reads.slot(caller.payer):
         webhook = await ports.webhooks.webhook(_parse_id(webhook_id))
     if webhook is None or not (webhook.owner == caller.subject or (webhook.owner == EVERYBODY and caller.is_admin)):
         raise _not_found()
@@ -68,7 +68,7 @@ async def create_webhook(
         key_name=caller.key_name,
         key_hash=caller.key_hash,
     )
-    async with limits.changes.slot(caller.subject):
+    async with limits.changes.slot(caller.payer):
         await ports.webhooks.add_webhook(webhook, MAX_WEBHOOKS)
         await record_action(ports, caller.actor, Action.WEBHOOK_ADD, webhook.owner, webhook.id)
     return webhook
@@ -98,7 +98,7 @@ async def change_webhook(
     maker = caller if takes_over else None
     if url is not None:
         ports.web.check(url)
-    async with limits.changes.slot(caller.subject):
+    async with limits.changes.slot(caller.payer):
         changed = await ports.webhooks.change_webhook(webhook.id, url=url, types=types, enabled=enabled, maker=maker)
         if changed is not None and changed != webhook:
             await record_action(ports, caller.actor, Action.WEBHOOK_CHANGE, webhook.owner, webhook.id)
@@ -113,7 +113,7 @@ async def delete_webhook(ports: Ports, limits: WorkLimits, caller: Principal, we
     Raises WebhookNotFound.
     """
     webhook = await find_webhook(ports, limits, caller, webhook_id)
-    async with limits.changes.slot(caller.subject):
+    async with limits.changes.slot(caller.payer):
         if not await ports.webhooks.remove_webhook(webhook.id):
             raise _not_found()
         await record_action(ports, caller.actor, Action.WEBHOOK_DELETE, webhook.owner, webhook.id)
@@ -128,7 +128,7 @@ async def list_deliveries(
 
     The newest event comes first.
     """
-    async with limits.searches.slot(caller.subject):
+    async with limits.searches.slot(caller.payer):
         return await ports.webhooks.deliveries(webhook.id, before, limit)
 
 
@@ -147,7 +147,7 @@ async def send_test_event(ports: Ports, limits: WorkLimits, caller: Principal, w
         owner=caller.subject,
         created_at=datetime.now(UTC),
     )
-    async with limits.changes.slot(caller.subject):
+    async with limits.changes.slot(caller.payer):
         return await ports.webhooks.add_delivery(webhook.id, event)
 
 
@@ -159,7 +159,7 @@ async def retry_delivery(
     Raises WebhookNotFound, and InvalidParameter if the webhook is paused or disabled.
     """
     webhook = await _find_active(ports, limits, caller, webhook_id)
-    async with limits.changes.slot(caller.subject):
+    async with limits.changes.slot(caller.payer):
         delivery = await ports.webhooks.retry_delivery(webhook.id, _parse_id(event_id))
     if delivery is None:
         raise _not_found()

@@ -25,6 +25,7 @@ from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, MAX_FILE_BYTES
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.render_queue import SqlCallQueue
 from common.config.settings import load
+from common.domain.accounts.payer import Payer
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.jobs.job import Account
@@ -534,7 +535,9 @@ async def test_passed_calls_free_the_gateways_slots_have_a_limit_and_end_when_th
         return measured if request.page == 1 else failure
 
     def measure(page):
-        return asyncio.create_task(measure_on_worker(ports, limits, WorkerCall("ann", Account("ann")), b"%PDF-", page))
+        return asyncio.create_task(
+            measure_on_worker(ports, limits, WorkerCall(Payer("ann"), Account("ann")), b"%PDF-", page)
+        )
 
     async def are_resent():
         return attempts.count(2) >= 6 + 3

@@ -11,6 +11,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
+from common.domain.accounts.payer import Payer
 from common.errors import Unavailable
 from gateway.admission import Limit, Shares
 from image_processor_client import retries
@@ -26,7 +27,7 @@ QUEUED_SECONDS = 30
 
 async def overload():
     limit = Limit("uploads", Shares(1, 0))
-    async with limit.slot("alice"), limit.slot("bob"):
+    async with limit.slot(Payer("alice")), limit.slot(Payer("bob")):
         pass
 
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import partial
 from statistics import median
 
+from common.domain.accounts.payer import Payer
 from common.errors import Unavailable
 from common.runtime.coalescer import Coalescer
 from gateway.admission import Demand, Limit, Losses, Meter, Shares, WorkBound
@@ -51,14 +52,14 @@ class Service:
             )
 
     async def _fetch(self, limit, key):
-        async with limit.slot(key[0]):
+        async with limit.slot(Payer(key[0])):
             await asyncio.sleep(self.origins[key[0]])
             if isinstance(key[1], Exception):
                 raise key[1]
             self.fetches += 1
 
     async def _render(self, limit, key):
-        async with limit.slot(key[0], was_admitted=key[0] in self.origins):
+        async with limit.slot(Payer(key[0]), was_admitted=key[0] in self.origins):
             if self.body_seconds:
                 await asyncio.sleep(self.body_seconds)
             with limit.working():

@@ -3,6 +3,7 @@
 from contextlib import nullcontext
 from types import SimpleNamespace
 
+from common.domain.accounts.payer import Payer
 from common.domain.images.upload_options import UploadOptions
 from common.ports.work_limits import ReceivedFile
 from gateway.uploads.store_upload import store_upload
@@ -23,6 +24,7 @@ def file_of(image, source):
 async def store_image(ports, image, source, stale_after, idempotency_key=None, max_stored_bytes=None):
     request = UploadRequest(
         owner=image.owner,
+        payer=Payer(image.owner),
         file=file_of(image, source),
         options=UploadOptions(renditions={}, priority=image.priority),
         request_id=image.request_id,

@@ -1,7 +1,4 @@
-"""A *principal* is the caller of a request. An *account* owns images, and the limits charge it for requests.
-
-Visitors have no token, so the limits charge a made-up account for them, such as `visitors of alice`.
-"""
+"""A *principal* is the caller of a request. An *account* owns images."""
 
 import hashlib
 import math
@@ -9,15 +6,14 @@ import re
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from common.domain.accounts.payer import Payer
 from common.errors import Forbidden
 
-_VISITOR_PREFIX = "(?:visitors of|unsigned visitors of|ticket holders of|fetches for) "
-# The accounts that the service uses itself. No token or key may name one, or its caller would get that account's images
-# and limits. `*` stands for everybody, and `source:NAME` owns the copies of a source that names no owner. The rest are
-# made-up accounts, such as `visitors of alice` and `ticket ID`.
-_RESERVED = re.compile(rf"\*|source:.*|{_VISITOR_PREFIX}.*|ticket [0-9a-f-]{{36}}")
-# The part of a made-up account before the owner, such as `visitors of ` or `source:photos/fetches for `.
-_BEFORE_OWNER = re.compile(f"^(?:source:[^/]*/)?{_VISITOR_PREFIX}")
+# The names that the service uses itself. No token or key may name one, or its caller would get their images or rates.
+# `*` stands for everybody, and `source:NAME` owns the copies of a source that names no owner. The rest are payers.
+_RESERVED = re.compile(
+    r"\*|source:.*|(?:visitors of|unsigned visitors of|ticket holders of|fetches for) .*|ticket [0-9a-f-]{36}"
+)
 
 
 class Role(StrEnum):
@@ -94,6 +90,10 @@ class Principal:
             return Role.READER
         return Role.USER
 
+    @property
+    def payer(self) -> Payer:
+        return Payer(self.subject)
+
     def may_see(self, owner: str) -> bool:
         """Whether the caller may see the images of this owner."""
         return self.is_admin or owner == self.subject or owner in self.also_sees
@@ -132,21 +132,7 @@ def is_account(text: str) -> bool:
 
 
 def pseudonym(account: str) -> str:
-    """Returns the log's name for an account, as in `visitors of 2bd806c97f0e`.
-
-    The owner's part is hashed, because a token's subject may be a mail address.
-    """
-    owner = _BEFORE_OWNER.sub("", account)
-    if owner == "*":
+    """Returns the log's name for an account. It is a hash, because a token's subject may be a mail address."""
+    if account == "*":
         return account
-    prefix = account.removesuffix(owner)
-    return prefix + hashlib.sha256(owner.encode()).hexdigest()[:12]
-
-
-def visitors_of(owner: str) -> str:
-    """Returns the account that the limits charge for requests to this owner's links and signed URLs."""
-    return f"visitors of {owner}"
-
-
-# The account that the limits charge until the image's owner is known.
-VISITORS = visitors_of("*")
+    return hashlib.sha256(account.encode()).hexdigest()[:12]

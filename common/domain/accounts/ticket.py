@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 from typing import Self
 from uuid import UUID
 
+from common.domain.accounts.payer import Party, Payer
 from common.errors import TicketExpired, TooManyTickets
 
 TICKET_PREFIX = "/t/"
@@ -64,6 +65,16 @@ class Ticket:
     key_hash: str | None = None
     has_key_ended: bool = False
     is_deleted: bool = False
+
+    @property
+    def payer(self) -> Payer:
+        """The payer for this ticket's own rate and slots."""
+        return Payer(str(self.id), Party.TICKET)
+
+    @property
+    def holders(self) -> Payer:
+        """The payer that the holders of all its owner's tickets share."""
+        return Payer(self.owner, Party.TICKET_HOLDERS)
 
     @property
     def is_direct(self) -> bool:

@@ -19,6 +19,7 @@ from typing import NamedTuple
 from fastapi import Request
 from multipart import MultipartSegment  # type: ignore[import-untyped] # it ships no types
 
+from common.domain.accounts.payer import ANY_TICKET_HOLDER, Payer
 from common.errors import BadMultipart, BadRequest, InvalidParameter, TooLarge, readable_size
 from common.ports.work_limits import ReceivedFile, Spool
 from gateway.cloudinary.fields import Fields
@@ -68,7 +69,7 @@ class CloudRequestBody:
         self._file: ReceivedFile | None = None
         self._data_uri: _DataUri | None = None
         self._spools = ExitStack()
-        self._account = ""  # whose limits the spools and threads count against
+        self._payer = ANY_TICKET_HOLDER  # for the spools and threads, until `receive` names one
 
         self.fields = Fields()
         add_query(self.fields, request.scope["query_string"])
@@ -114,9 +115,9 @@ class CloudRequestBody:
             self._file_part = await self._form.read_fields(self.fields)
 
     @asynccontextmanager
-    async def receive(self, account: str) -> AsyncIterator[None]:
-        """Spools the rest of the body, within the limits of `account`. The spools are discarded on exit."""
-        self._account = account
+    async def receive(self, payer: Payer) -> AsyncIterator[None]:
+        """Spools the rest of the body, within the limits of `payer`. The spools are discarded on exit."""
+        self._payer = payer
         header = self._request.headers.get("Content-Length", "")
         declared_bytes = int(header) if header.isdecimal() else None
         if declared_bytes is not None and declared_bytes > self._max_encoded_bytes:
@@ -176,7 +177,7 @@ class CloudRequestBody:
 
     async def _detect_data_uri_or_address(self, part: ReceivedFile) -> None:
         """Looks at the start of a spooled part, and records a data URI or an address for `file()` to use."""
-        beginning = await self._gateway.limits.in_thread(self._account, partial(_read_beginning, part.content))
+        beginning = await self._gateway.limits.in_thread(self._payer, partial(_read_beginning, part.content))
         if beginning.lower().startswith(b"data:"):
             self._data_uri = _DataUri(part.content, range(part.size_bytes))
         elif _ADDRESS.match(beginning):
@@ -186,7 +187,7 @@ class CloudRequestBody:
         """Spools a URL-encoded form or JSON, and reads the fields around its data URI."""
         body = await self._write_spool(spool, self._chunks, None, self._max_encoded_bytes)
         cut_out_uri = partial(_cut_out_data_uri, body.content, as_json=is_json(self._request))
-        other_fields, span = await self._gateway.limits.in_thread(self._account, cut_out_uri)
+        other_fields, span = await self._gateway.limits.in_thread(self._payer, cut_out_uri)
 
         if span:
             self._data_uri = _DataUri(body.content, span)
@@ -206,13 +207,13 @@ class CloudRequestBody:
     async def _iterate_in_thread(self, chunks: Iterator[bytes]) -> AsyncIterator[bytes]:
         """Yields the chunks of a blocking iterator without blocking the event loop."""
         while True:
-            chunk = await self._gateway.limits.in_thread(self._account, partial(next, chunks, None))
+            chunk = await self._gateway.limits.in_thread(self._payer, partial(next, chunks, None))
             if chunk is None:
                 return
             yield chunk
 
     def _open_spool(self, expected_bytes: int | None) -> Spool:
-        return self._spools.enter_context(self._gateway.limits.spool(self._account, expected_bytes))
+        return self._spools.enter_context(self._gateway.limits.spool(self._payer, expected_bytes))
 
     async def _write_spool(
         self, spool: Spool, chunks: AsyncIterator[bytes], filename: str | None, max_bytes: int

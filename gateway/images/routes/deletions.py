@@ -50,7 +50,7 @@ async def delete_images(caller: Caller, gateway: InGateway, request: Request) ->
     before = None if body.cursor is None else position_in(body.cursor, *query)
 
     deleter = SelectionDeleter(gateway.ports, gateway.limits, caller, selection)
-    async with gateway.limits.bulk_changes.slot(caller.subject):
+    async with gateway.limits.bulk_changes.slot(caller.payer):
         progress = await deleter.run_page(before, forever=body.forever, dry_run=body.dry_run)
     cursor = cursor_of(progress.last, *query) if progress.last else None
     return json_response(DeletionResource(images=progress.images, next_cursor=cursor), status=202)

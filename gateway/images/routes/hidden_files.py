@@ -66,7 +66,7 @@ async def hidden_file_page(
     """The files that your account refuses, or those of `owner`. An admin gets all with `owner=*`."""
     require_json(request.headers)
     after = None if cursor is None else position_in(cursor, caller.subject, owner)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         found = await list_hidden_files(gateway.ports, caller, owner=owner, after=after, limit=limit + 1)
     items = [HiddenFileResource.of(each) for each in found[:limit]]
     next_cursor = cursor_of(items[-1].image_id, caller.subject, owner) if len(found) > limit else None
@@ -75,7 +75,7 @@ async def hidden_file_page(
 
 async def refuse_hidden_file(caller: Caller, gateway: InGateway, image_id: HiddenImageId) -> Response:
     """From now on, uploading, restoring or moving this image's file gets `409` in its account."""
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         hidden = await refuse_file(gateway.ports, caller, image_id)
     return json_response(HiddenFileResource.of(hidden))
 
@@ -83,6 +83,6 @@ async def refuse_hidden_file(caller: Caller, gateway: InGateway, image_id: Hidde
 async def allow_hidden_file(caller: Caller, gateway: InGateway, image_id: HiddenImageId) -> Response:
     """Allow the file again. The `409` names the id, which also works after the image is deleted. \
 Only an admin can lift an admin's takedown."""
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         hidden = await allow_file(gateway.ports, caller, image_id)
     return json_response(HiddenFileResource.of(hidden))

@@ -154,7 +154,7 @@ async def read_image(caller: CallerOrReader, image_id: ImageId, request: Request
 
     if image.is_abridged:
         # The cache holds only part of a large image. All of it can be as large as a page of search results.
-        async with gateway.limits.searches.slot(caller.subject):
+        async with gateway.limits.searches.slot(caller.payer):
             image = await gateway.whole_image(caller, image_id)
             resource = await image_resource(gateway, image)
     else:
@@ -175,14 +175,14 @@ async def read_status(caller: CallerOrReader, image_id: ImageId, request: Reques
 # can really use.
 async def read_content(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The processed picture, whatever `Accept` says; `409` until there is one."""
-    async with gateway.limits.reads.slot(caller.subject):
+    async with gateway.limits.reads.slot(caller.payer):
         content = await find_content(gateway.ports, caller, image_id)
     return await result_response(request, gateway, caller, content, CACHED, image_id)
 
 
 async def read_original(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The bytes as uploaded, whatever `Accept` says."""
-    async with gateway.limits.reads.slot(caller.subject):
+    async with gateway.limits.reads.slot(caller.payer):
         content = await find_original(gateway.ports, caller, image_id)
     return await content_response(request, gateway, caller, content, CACHED)
 
@@ -196,7 +196,7 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
     change = _change_of(request, body, found)
 
     image = await change_image(gateway.ports, gateway.limits, caller, found, change)
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         resource = await image_resource(gateway, image)
     etag = entity_tag(image, has_link=resource.has_presigned_urls)
     return json_response(resource, {"Cache-Control": "no-store", "ETag": etag})
@@ -207,7 +207,7 @@ async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, trashed:
 
     Its earlier versions go to the trash.
     """
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         if trashed:
             await delete_trashed_image(gateway.ports, caller, image_id)
         else:
@@ -220,11 +220,11 @@ async def _wait_if_asked(
 ) -> tuple[Image, dict[str, str]]:
     """Follows `Prefer: wait`. Returns the image as it is afterwards, and the headers that tell of the wait."""
     read_again = partial(gateway.image, caller, image.id)
-    return await awaited(request, gateway, caller, image, read_again)
+    return await awaited(request, gateway, caller.payer, image, read_again)
 
 
 async def _picture_of(gateway: Gateway, caller: Principal, image: Image) -> Content:
-    async with gateway.limits.reads.slot(caller.subject):
+    async with gateway.limits.reads.slot(caller.payer):
         if image.status.is_final:
             return content_of(first_of(image))
         # The image may have come from the cache, and have completed since.

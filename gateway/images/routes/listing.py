@@ -171,7 +171,7 @@ async def list_page(
     if public is not None:
         query.append(f"public={public}")
     after = None if cursor is None else position_in(cursor, *query)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         page = await list_images(gateway.ports, caller, wanted, after=after, limit=limit)
         # Within the slot, because a page can take megabytes of memory.
         items = []
@@ -197,7 +197,7 @@ async def tag_page(
     require_json(request.headers)
     query = (caller.subject, owner) if earlier else (caller.subject, owner, "current")
     after = None if cursor is None else tag_in(cursor, *query)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         found = await list_tags(gateway.ports, caller, owner=owner, after=after, limit=limit + 1, earlier=earlier)
     items = [TagCount(tag=tag, count=count) for tag, count in found[:limit]]
     next_cursor = cursor_of_text(items[-1].tag, *query) if len(found) > limit else None
@@ -219,7 +219,7 @@ with the role `admin`, everybody's."""
     require_json(request.headers)
     prefix = checked_key(key_prefix, "key_prefix") or ""
     after = None if cursor is None else folder_in(cursor, prefix, caller.subject, owner)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         found = await list_folders(
             gateway.ports, caller, owner=owner, key_prefix=prefix, after=after, limit=limit + 1, with_keys=with_keys
         )
@@ -231,7 +231,7 @@ with the role `admin`, everybody's."""
 async def usage(caller: CallerOrReader, gateway: InGateway, request: Request, owner: Owner = None) -> Response:
     """How much your account has stored, and may store. An upload that would exceed the limit is refused with `409`."""
     require_json(request.headers)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.searches.slot(caller.payer):
         found = await get_usage(gateway.ports, caller, owner)
         quota = await gateway.ports.quotas.quota_of(owner or caller.subject, gateway.settings.max_stored_bytes)
     content = UsageResource(

@@ -74,7 +74,7 @@ one that failed is tried again.
     steps = resolved(body.processing, settings) if "processing" in body.model_fields_set else None
     if steps is not None and not names_preset(body.processing):
         check_new_areas(steps, image)
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         if body.remake:
             rendition = await remake_rendition(gateway.ports, image, name, steps, priority, gateway.renditions)
         elif steps is None:
@@ -93,7 +93,7 @@ async def read_rendition(
     caller: CallerOrReader, gateway: InGateway, image_id: ImageId, name: Name, request: Request
 ) -> Response:
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
-    async with gateway.limits.reads.slot(caller.subject):
+    async with gateway.limits.reads.slot(caller.payer):
         rendition = await find_rendition(gateway.ports, caller, image_id, name)
     as_json = prefers_json(request.headers, rendition.result.content_type if rendition.result else "image/*")
     rendition, applied = await _awaited(
@@ -110,7 +110,7 @@ async def remove_rendition(caller: Caller, gateway: InGateway, image_id: ImageId
     The picture stays if another name refers to it, its original is lost, \
 its watermark is deleted or in the trash, or today's limits refuse it."""
     await gateway.image(caller, image_id)
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         await delete_rendition(gateway.ports, image_id, name, gateway.renditions)
     return Response(status_code=204)
 
@@ -124,9 +124,9 @@ async def _awaited(
 ) -> tuple[Rendition, dict[str, str]]:
     if for_remake:
         read = partial(reread_by_name, gateway.ports, gateway.limits, caller, rendition.image_id, name)
-        return await awaited(request, gateway, caller, rendition, read, partial(_is_settled, name))
+        return await awaited(request, gateway, caller.payer, rendition, read, partial(_is_settled, name))
     read = partial(reread_rendition, gateway.ports, gateway.limits, caller, rendition)
-    return await awaited(request, gateway, caller, rendition, read)
+    return await awaited(request, gateway, caller.payer, rendition, read)
 
 
 def _as_json(gateway: Gateway, rendition: Rendition, name: str, headers: dict[str, str], status: int = 200) -> Response:

@@ -59,7 +59,7 @@ def retries_router() -> APIRouter:
 
 async def retry_one_image(caller: Caller, gateway: InGateway, image_id: ImageId) -> Response:
     """Queue the image's failed renditions again, and end its pauses before retries."""
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         image, is_queued = await retry_image(gateway.ports, caller, image_id, gateway.renditions)
         return json_response(await image_resource(gateway, image), NOT_CACHED, 202 if is_queued else 200)
 
@@ -72,7 +72,7 @@ async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request
     selection = JobSelection(
         state=body.state, owner=body.owner, code=code, failed_since=body.failed_since, failed_until=body.failed_until
     )
-    async with gateway.limits.bulk_changes.slot(caller.subject):
+    async with gateway.limits.bulk_changes.slot(caller.payer):
         jobs, last = await retry_all(gateway.ports, caller, selection, before)
     gateway.overview.invalidate()
     return json_response(

@@ -173,7 +173,7 @@ async def _respond(
         _picture_headers(parsed, picture, path_tag),
         as_missing=picture.is_fallback,
         made_at=made_at,
-        account=picture.account,
+        payer=picture.payer,
     )
     # The timings name the format briefly: `image/svg+xml` becomes `svg`.
     subtype = picture.content.content_type.rpartition("/")[2]

@@ -66,7 +66,7 @@ Your work stays."""
         targets = targets_of_key(gateway.ports, caller, body.key)
     else:
         raise InvalidParameter("url", 'give either this or `key`, as in {"key": "shop/shoes/red.jpg"}')
-    async with gateway.limits.changes.slot(caller.subject):
+    async with gateway.limits.changes.slot(caller.payer):
         purged = await purge_path(gateway.ports, gateway.sources, settings.signing_keys, targets)
     resource = PurgeResource(tags=purged.tags, detail=None if purged.had_image else NOTHING_STORED)
     return json_response(resource, {"Cache-Control": "no-store"})

@@ -117,7 +117,7 @@ async def complete_upload(
     """Make an image of the file that was sent, with the checks and the promise of an upload. \
 Repeat it to get the same image."""
     request_id = request.state.request_id
-    async with gateway.limits.uploads.slot(caller.subject):
+    async with gateway.limits.uploads.slot(caller.payer):
         if has_body(request):
             await _refuse_window_in_body(request)
         image = await complete_direct_upload(
@@ -125,7 +125,7 @@ Repeat it to get the same image."""
         )
 
         await note_if_client_left(request, gateway)
-        if not will_wait(request, gateway, caller, image):
+        if not will_wait(request, gateway, caller.payer, image):
             return await respond_at_once(request, gateway, caller, image)
 
     image = abridged_if_large(image)

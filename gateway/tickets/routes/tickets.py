@@ -12,7 +12,7 @@ from fastapi import APIRouter, Path, Request, Response
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 
 from common.config.settings import Settings
-from common.domain.accounts.principal import Principal
+from common.domain.accounts.payer import Payer
 from common.domain.accounts.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.image import Image
@@ -34,7 +34,7 @@ from gateway.responses.waiting import awaited
 from gateway.state import MAX_HELD_RENDITIONS, Gateway, InGateway
 from gateway.tickets import delete_ticket as deleting
 from gateway.tickets.accept_by_ticket import accept_by_ticket
-from gateway.tickets.check_ticket import admit_reader, as_sent, get_ticket_image, holders_of, own_account
+from gateway.tickets.check_ticket import admit_reader, as_sent, get_ticket_image
 from gateway.tickets.create_ticket import create_ticket
 
 TICKETS = "/api/v1/tickets"
@@ -157,8 +157,8 @@ async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, ke
     refuse_window(request.query_params, _ISSUER_SETS_WINDOW)
 
     @asynccontextmanager
-    async def receive(sender: str, max_bytes: int) -> AsyncIterator[ReceivedForm]:
-        async with received_form(request, gateway, sender, _ONLY_THE_FILE, max_bytes) as form:
+    async def receive(payer: Payer, max_bytes: int) -> AsyncIterator[ReceivedForm]:
+        async with received_form(request, gateway, payer, _ONLY_THE_FILE, max_bytes) as form:
             refuse_window((name for name, texts in form.texts.items() if any(texts)), _ISSUER_SETS_WINDOW)
             yield form
 
@@ -191,11 +191,10 @@ async def _abridged(gateway: Gateway, ticket: Ticket, image_id: UUID) -> Image:
 
 async def _awaited_response(request: Request, gateway: Gateway, ticket: Ticket, image: Image) -> Response:
     applied: dict[str, str] = {}
-    if gateway.limits.ticket_waits.is_free_for(own_account(ticket)):
-        holders = Principal(subject=holders_of(ticket.owner))
+    if gateway.limits.ticket_waits.is_free_for(ticket.payer):
         read = partial(_abridged, gateway, ticket, image.id)
-        async with gateway.limits.ticket_waits.slot(own_account(ticket)):
-            image, applied = await awaited(request, gateway, holders, image, read)
+        async with gateway.limits.ticket_waits.slot(ticket.payer):
+            image, applied = await awaited(request, gateway, ticket.holders, image, read)
     if image.is_abridged:
         image = await get_ticket_image(gateway.ports, gateway.limits, ticket, image.id)
     return await _response(gateway, ticket, image, applied)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from common.domain.accounts.payer import Payer
 from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, client, serving
 from tests.support.polling import eventually
@@ -17,7 +18,7 @@ async def test_an_upload_is_stored_only_if_its_client_has_stayed(leaves, padding
         async def has(count):
             return uploads.running + uploads.waiting == count
 
-        async with uploads.slot("bob"):
+        async with uploads.slot(Payer("bob")):
             http.head("POST", "/upload", FORM, TOKEN, f"Content-Length: {len(body)}")
             http.writer.write(body)
             await eventually(lambda: has(2), "the upload to wait")

@@ -6,13 +6,14 @@ from contextlib import suppress
 
 import pytest
 
+from common.domain.accounts.payer import Payer
 from common.errors import Unavailable
 from gateway.admission import Limit, Losses, Shares, WorkBound
 from tests.support.virtual_time import in_virtual_time
 
 
 async def use(limit, account, order):
-    async with limit.slot(account):
+    async with limit.slot(Payer(account)):
         order.append(account)
         await asyncio.sleep(0)
 
@@ -27,7 +28,7 @@ async def queued(limit, accounts, order):
 async def test_a_full_queue_refuses_its_account_and_has_room_for_another():
     limit = Limit("jobs", Shares(1, 10))
     order = []
-    async with limit.slot("alice"):
+    async with limit.slot(Payer("alice")):
         tasks = await queued(limit, ["alice"] * 10 + ["bob"], order)
     [refusal] = filter(None, await asyncio.gather(*tasks, return_exceptions=True))
 
@@ -40,7 +41,7 @@ async def test_a_full_queue_refuses_its_account_and_has_room_for_another():
 @in_virtual_time
 async def test_a_wait_ends_at_the_deadline_and_names_nobody_else_to_the_client():
     limit = Limit("jobs", Shares(1, 10))
-    async with limit.slot("alice"):
+    async with limit.slot(Payer("alice")):
         with pytest.raises(Unavailable) as refusal:
             await use(limit, "bob", [])
 
@@ -74,7 +75,7 @@ async def test_no_slot_is_lost(seed, monkeypatch):
 
     async def use(account, idle_seconds, seconds, was_admitted=False):
         with suppress(Unavailable):
-            async with limit.slot(account, was_admitted=was_admitted):
+            async with limit.slot(Payer(account), was_admitted=was_admitted):
                 if idle_seconds:
                     await asyncio.sleep(idle_seconds)
                 with limit.working(), limit.working():
@@ -101,7 +102,7 @@ async def test_a_crowd_is_bounded_also_if_it_shared_an_admitted_fetch():
     limit = Limit("pictures", Shares(100, 100), Losses(), WorkBound(2))
 
     async def render():
-        async with limit.slot("a", was_admitted=True):
+        async with limit.slot(Payer("a"), was_admitted=True):
             with limit.working():
                 await asyncio.sleep(1)
 
@@ -119,7 +120,7 @@ async def test_two_seconds_of_work_get_in_at_once_but_pass_nobody(estimates, adm
     limit = Limit("pictures", Shares(100, 100), Losses(), WorkBound(2))
 
     async def render(seconds):
-        async with limit.slot("a", estimated_seconds=seconds):
+        async with limit.slot(Payer("a"), estimated_seconds=seconds):
             with limit.working():
                 await asyncio.sleep(1)
 
@@ -137,10 +138,10 @@ async def test_a_busy_event_loop_is_not_taken_for_a_slow_client(turn_seconds, is
     limit = Limit("uploads", Shares(100, 100), Losses(), WorkBound(1))
 
     async def receive():
-        async with limit.slot("a"):
+        async with limit.slot(Payer("a")):
             await asyncio.sleep(10)
 
-    async with limit.slot("a"):
+    async with limit.slot(Payer("a")):
         with limit.working():
             uploads = asyncio.gather(*(receive() for _ in range(10)))
             await asyncio.sleep(0)

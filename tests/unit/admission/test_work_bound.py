@@ -2,7 +2,7 @@
 
 import asyncio
 
-from gateway.admission.work_bound import AHEAD_SECONDS, SPARE_ACCOUNTS, WorkBound
+from gateway.admission.work_bound import AHEAD_SECONDS, SPARE_PAYERS, WorkBound
 from tests.support.virtual_time import in_virtual_time
 
 
@@ -34,7 +34,7 @@ async def test_further_accounts_get_an_even_share_beyond_the_bound():
 async def test_the_number_of_working_accounts_has_a_bound():
     work = WorkBound(2)
 
-    assert sum(bool(fill(work, str(account))) for account in range(50)) == 2 + SPARE_ACCOUNTS
+    assert sum(bool(fill(work, str(account))) for account in range(50)) == 2 + SPARE_PAYERS
 
 
 @in_virtual_time

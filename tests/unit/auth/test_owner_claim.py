@@ -1,15 +1,12 @@
 """OIDC_OWNER_CLAIM: the account that a token speaks for."""
 
-from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
 
 from common.adapters.keycloak import KeycloakTokenVerifier
-from common.domain.accounts.principal import VISITORS
+from common.domain.accounts.payer import ANY_VISITOR, Party, Payer
 from common.errors import Unauthorized
-from gateway.sources.unsigned_budget import Visitor, fetch_account, visitors_of
-from gateway.tickets.check_ticket import holders_of, own_account
 from tests.support.token_table import CLIENT, ISSUER, KEYS, NOW, FixedKeys, with_claims
 
 
@@ -55,12 +52,12 @@ async def test_several_organizations_are_refused(value):
 INTERNAL = [
     "*",
     "source:shop",
-    VISITORS,
-    visitors_of("shop"),
-    Visitor(SimpleNamespace(owner="shop"), is_signed=False).account,
-    holders_of("shop"),
-    own_account(SimpleNamespace(id=uuid4())),
-    fetch_account("shop"),
+    str(ANY_VISITOR),
+    str(Payer("shop", Party.VISITORS)),
+    str(Payer("shop", Party.UNSIGNED_VISITORS)),
+    str(Payer("shop", Party.TICKET_HOLDERS)),
+    str(Payer(str(uuid4()), Party.TICKET)),
+    str(Payer("shop", Party.FETCHES)),
 ]
 
 

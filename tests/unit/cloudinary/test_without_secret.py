@@ -14,10 +14,10 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.accounts.payer import Party, Payer
 from common.domain.processings.processing import parse
 from common.domain.sources.cloudinary import API_PREFIX, Cloud, is_free
 from gateway.cloudinary.anonymous_limits import MIN_COUNTED_BYTES
-from gateway.tickets.check_ticket import holders_of
 from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, SVG, cloud, refusal, signed
 from tests.support.gateway import running
 from tests.support.pictures import coloured_pdf, photo_jpeg
@@ -219,8 +219,10 @@ async def test_only_stored_uploads_of_strangers_count_against_the_owners_rate():
         assert [(await shop.post(signed({}))).status_code for _ in range(2)] == [200, 420]
 
 
-@pytest.mark.parametrize(("signs_first", "account"), [(True, "alice"), (False, holders_of("alice"))])
-async def test_request_takes_the_owners_slot_only_once_it_is_proven(signs_first, account):
+@pytest.mark.parametrize(
+    ("signs_first", "payer"), [(True, Payer("alice")), (False, Payer("alice", Party.TICKET_HOLDERS))]
+)
+async def test_request_takes_the_owners_slot_only_once_it_is_proven(signs_first, payer):
     parts = [(name, (None, value)) for name, value in signed({}).items()]
     file = [("file", ("a.png", RED))]
     form = httpx.Request("POST", "http://gateway", files=parts + file if signs_first else file + parts)
@@ -235,4 +237,4 @@ async def test_request_takes_the_owners_slot_only_once_it_is_proven(signs_first,
     async with cloud() as shop:
         headers = {"Content-Type": form.headers["Content-Type"]}
         response = await shop.http.post(f"{API}/image/upload", content=slowly(), headers=headers)
-        assert (response.status_code, held) == (200, {account: 1})
+        assert (response.status_code, held) == (200, {payer: 1})

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 from prometheus_client import REGISTRY
 
+from common.domain.accounts.payer import Payer
 from common.domain.images.change import Change
 from common.formats import Limits
 from common.formats.check_upload import inspect
@@ -94,7 +95,7 @@ async def test_a_busy_account_waits_and_another_does_not(monkeypatch, world, nam
     second = await world.completed()
     limit = Limit(name, Shares(2, 10))
     setattr(world.app.state.gateway.limits, name, limit)
-    async with limit.slot("alice"):
+    async with limit.slot(Payer("alice")):
         waiting = asyncio.create_task(ask(ALICE, first))
         await until(lambda: limit.waiting)
 
@@ -140,7 +141,7 @@ async def test_only_the_first_downloads_read_ahead(world, monkeypatch):
     limits = world.app.state.gateway.limits
     limits.transfers = Limit("transfers", Shares(1, 100))
     monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
-    async with limits.transfers.slot("alice"):
+    async with limits.transfers.slot(Payer("alice")):
         burst = asyncio.gather(*(world.get("/image/{}", image_id) for _ in range(50)))
         await until(lambda: limits.downloads.running == 50)
 

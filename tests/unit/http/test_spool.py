@@ -12,6 +12,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from common.domain.accounts.payer import Payer
 from common.errors import TooLarge
 from common.ports.blob_store import IN_MEMORY_BYTES
 from gateway.http.spool import BudgetedSpool, MemoryBudget
@@ -69,7 +70,7 @@ async def test_a_chunk_beyond_the_limit_is_refused_before_it_is_written():
         yield b"5"
 
     async with running() as world:
-        with world.app.state.gateway.limits.spool("alice", None) as spool:
+        with world.app.state.gateway.limits.spool(Payer("alice"), None) as spool:
             with pytest.raises(TooLarge):
                 await receive_file(spool, chunks(), None, 4)
             assert spool.size_bytes == 4

@@ -13,6 +13,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
+from common.domain.accounts.payer import Payer
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, Failure, FailureCode, ImageStatus
@@ -371,7 +372,7 @@ async def test_waiting_visitors_leave_slots_for_authenticated_callers() -> None:
 
         assert slug(await world.http.get(signed(image_id, "mirror"))) == (503, "unavailable")
         waiting = await world.get("/api/v1/images/{}", await world.uploaded(), Prefer="wait=0")
-        assert world.app.state.gateway.limits.waits.is_free_for("alice")
+        assert world.app.state.gateway.limits.waits.is_free_for(Payer("alice"))
         assert waiting.status_code == 200
         await render(world, image_id, "flip")
         assert (await asking).content == SMALL

@@ -5,6 +5,7 @@ from contextlib import AsyncExitStack
 from unittest.mock import AsyncMock
 
 from common.config.settings import load
+from common.domain.accounts.payer import Payer
 from common.errors import Unavailable
 from gateway.images.passed_call import CHECK_SECONDS, PassedCall
 from gateway.limits import GatewayLimits
@@ -24,7 +25,7 @@ async def test_a_call_stays_until_the_last_worker_of_a_kind_is_gone_or_unfit():
         return await call.may_stay()
 
     async with AsyncExitStack() as slot:
-        call = PassedCall(ports, GatewayLimits(load()), "ann", slot)
+        call = PassedCall(ports, GatewayLimits(load()), Payer("ann"), slot)
         assert await call.may_stay()
         assert not await stays_with([plain, able, able])  # a third kind may have gone just before
         assert await stays_with([plain, able])

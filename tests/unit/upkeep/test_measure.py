@@ -13,6 +13,7 @@ from prometheus_client import REGISTRY
 
 from common.adapters.memory import MemoryRenderCalls
 from common.config.settings import Settings
+from common.domain.accounts.payer import Payer
 from common.domain.images.image import Priority
 from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.jobs.job import Account
@@ -94,7 +95,7 @@ async def test_requests_behind_a_gateways_render_slots_count_in_the_backlog(worl
     slots = Gateway(Settings(_env_file=None, worker_processes=3), ports).limits.renders
 
     async def visit():
-        async with slots.slot("shop"):
+        async with slots.slot(Payer("shop")):
             with slots.working():
                 await ports.renders.call(MeasureRequest(account=Account("shop"), original=b"%PDF-", page=1))
 
@@ -117,7 +118,7 @@ async def test_render_slots_follow_the_workers(world):
     ended = asyncio.Event()
 
     async def visit():
-        async with slots.slot("shop"):
+        async with slots.slot(Payer("shop")):
             with slots.working():
                 await ended.wait()
 
