@@ -93,6 +93,16 @@ async def test_restoring_an_image_brings_back_a_version_that_is_newer_than_it(wo
     assert await places(images, [holder, version]) == {"library"}
 
 
+@pytest.mark.parametrize(("forever", "place"), [(False, "trash"), (True, "gone")])
+async def test_an_earlier_version_goes_alone_if_its_keys_holder_does_not_match(world, images, forever, place):
+    version, holder = await versions(images, TAGS, ("new",))
+
+    assert await total(world, tag="user:4", forever=forever) == 1
+
+    assert await places(images, [version]) == {place}
+    assert await places(images, [holder]) == {"library"}
+
+
 @each_filter
 @pytest.mark.parametrize("done", range(3))
 async def test_the_same_call_finishes_one_that_was_cut_short(world, images, wanted, done, monkeypatch):

@@ -17,6 +17,7 @@ from common.domain.images.rendition import AskedBy
 from common.usecases.announce import announce
 from common.usecases.retry_jobs import update_cache
 from gateway.responses.reading import entity_tag
+from tests.contract.keyed_images import add, end, replacing
 from tests.support.builders import cause, rendition_of
 from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, RESULT, claimed, failed
 from tests.support.stored_rows import lock_job
@@ -102,6 +103,27 @@ async def test_a_job_that_waited_for_a_change_announces_the_changed_image(images
     cached = await ports.cache.get(job.id)
     assert entity_tag(cached, has_link=False) == entity_tag(stored, has_link=False)
     assert cached == stored
+
+
+@pytest.mark.parametrize("change", [Change(key="new.jpg", sets_key=True), Change(trashed=True)], ids=["move", "trash"])
+@pytest.mark.parametrize("work", [complete, fail])
+async def test_an_earlier_versions_job_that_waited_announces_what_followed_from_its_holder(images, change, work):
+    job = await images.claim((await add(images, "a", "flip")).id, HOUR)
+    holder = await replacing(images, "b", "flip")
+    await end(images, holder)
+    before = await images.get(job.id)
+    ports = ports_of(images)
+
+    async with images.transaction() as connection:
+        await lock_job(connection, job.id)
+        changing = await begin_to_wait(images, images.change(holder.id, None, change), waiting=1)
+        working = await begin_to_wait(images, work(images, job), waiting=2)
+    await changing
+    await announce(ports, await working)
+
+    stored = await images.get(job.id)
+    assert stored.own_version > before.own_version
+    assert await ports.cache.get(job.id) == stored
 
 
 async def test_a_retry_waits_for_a_change_of_its_image(images):

@@ -97,3 +97,16 @@ async def test_a_copy_by_query_is_evicted_unless_it_has_the_owners_work(images):
     assert (freed.size_bytes, freed.variants, [each.id for each in freed.copies]) == (107, [variant], [plain.id])
     assert [await images.get(each.id) is not None for each in (plain, tagged)] == [False, True]
     assert await images.charged_bytes("shop") == 0
+
+
+async def test_a_source_counts_and_evicts_only_its_own_copies(images):
+    own, foreign = [await added(images, size_bytes=size, copy=COPY) for size in (50, 700)]
+    await images.mark_used("shop", [own.id], TODAY)
+    await images.mark_used("blog", [foreign.id], TODAY - 1)
+    assert [await images.charged_bytes(each) for each in ("shop", "blog")] == [50, 700]
+
+    freed = await images.free_bytes("shop", 1000, 10)
+
+    assert (freed.size_bytes, [each.id for each in freed.copies]) == (50, [own.id])
+    assert await images.get(foreign.id) is not None
+    assert [await images.charged_bytes(each) for each in ("shop", "blog")] == [0, 700]

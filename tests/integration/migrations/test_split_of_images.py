@@ -71,7 +71,12 @@ SINGLE_ROWS = {
         None,
     ),
     "trashed": (QUEUED | {"trashed_at": THEN, "remake_priority": "low"}, {"trashed_at": THEN}, {"urgency": 0}, None),
-    "failed": (FAILED, {}, NO_JOB | {"outcome": "failed", "failure_detail": "Too slow.", "failed_at": LATER}, None),
+    "failed": (
+        FAILED,
+        {},
+        NO_JOB | {"outcome": "failed", "failure_code": "time-limit", "failure_detail": "Too slow.", "failed_at": LATER},
+        None,
+    ),
     "dead letter to send": (FAILED | {"due_at": LATER}, {}, {"outcome": "failed", "state": "failing"}, None),
     "remake": (
         REMAKE,
@@ -89,6 +94,12 @@ SINGLE_ROWS = {
     "original only": (
         ALONE | {"result_color": "#222222", "result_thumbhash": "h", "result_sha256": "provisional"},
         {"is_original_only": True, "version": 3, "placeholder_color": "#222222", "placeholder_is_final": False},
+        None,
+        None,
+    ),
+    "final placeholder": (
+        ALONE | {"result_color": "#222222", "result_thumbhash": "h"},
+        {"placeholder_thumbhash": "h", "placeholder_is_final": True},
         None,
         None,
     ),
@@ -121,12 +132,42 @@ SINGLE_ROWS = {
         DONE | DELETED,
         {"deleted": True, "version": 3},
         None,
-        {"is_image": True, "must_list": False, "result_key": "a/1", "due_at": LATER},
+        {"is_image": True, "must_list": False, "owner": "alice", "result_key": "a/1", "due_at": LATER},
     ),
     "deleted after two attempts": (DONE | DELETED | {"fence": 2}, {}, None, {"must_list": True}),
     "deleted while running": (QUEUED | DELETED | {"fence": 1}, {}, None, {"must_list": True, "result_key": None}),
     "deleted original": (ALONE | DELETED, {}, None, {"must_list": False, "result_key": None}),
 }
+
+
+def times(*columns):
+    return {column: THEN + timedelta(days=1, seconds=sum(column.encode()) * len(column)) for column in columns}
+
+
+def texts(*columns):
+    return {column: f"the {column}" for column in columns}
+
+
+# Columns that keep their names. No value is its column's default, or that of a neighbour.
+KEPT_BY_BOTH = times("created_at", "updated_at") | {"owner": "bob", "priority": "low", "by_source": True}
+KEPT_BY_IMAGE = (
+    texts("filename", "content_type", "sha256", "request_id", "traceparent", "copy_validator", "charged_to")
+    | texts("key", "wanted_key", "former_key", "trashed_key")
+    | times("accepted_at", "trashed_at", "copy_checked_at")
+    | {"size_bytes": 11, "width": 12, "height": 13, "frames": 14, "use_score": 15}
+    | {"names": '{"small":"flip"}', "tags": '["x"]', "metadata_json": '{"a":1}'}
+    | {"replaces": UUID(int=8), "trashed_with": UUID(int=9)}
+)
+KEPT_BY_RENDITION = (
+    texts("processing", "result_key", "result_content_type", "result_sha256", "result_color", "result_thumbhash")
+    | texts("first_error", "last_error", "cause_code", "tried_by")
+    | texts("remake_processing", "remake_name", "remake_failure_code", "remake_failure_detail")
+    | times("completed_at", "failed_at", "first_error_at", "last_error_at", "remade_at", "repair_asked_at")
+    | times("due_at", "queued_at")
+    | {"version": 21, "cost": 22, "fence": 23, "attempts": 24, "outages": 25, "turn": 26}
+    | {"result_size_bytes": 27, "result_width": 28, "result_height": 29}
+    | {"asked_by": "upload", "is_legacy": True, "remake_was_unreadable": True}
+)
 
 
 def table_of(name, columns):
@@ -234,6 +275,32 @@ async def test_rows_in_every_state_keep_their_meaning(db):
     await db.sql("DELETE FROM images")
     assert await db.usage() == []
     assert [await db.sql(query) for query in others[1:]] == [[], [], []]
+
+
+async def test_every_column_gets_its_own_value(db):
+    """Columns that this row can't fill, such as those of a failure, must have a value in one of SINGLE_ROWS."""
+    changed = {"focus": "0.25x0.5", "status": "completed", "deaths": 1}
+    remake = {"remake_status": "uploaded", "remake_priority": "high", "remake_reserved_bytes": 31}
+    row_id = await db.add_old(KEPT_BY_BOTH | KEPT_BY_IMAGE | KEPT_BY_RENDITION | changed | remake)
+    job = {"state": "new", "account": "images of bob", "urgency": 2, "reserved_bytes": 31, "crashes": 1}
+    image = KEPT_BY_BOTH | KEPT_BY_IMAGE
+    rendition = KEPT_BY_BOTH | KEPT_BY_RENDITION | job | {"image_id": row_id, "outcome": "completed"}
+
+    await db.migrate()
+
+    assert await db.read("images", row_id, image) == image
+    assert await db.read("renditions", row_id, rendition) == rendition
+    assert await db.sql("SELECT CAST(focus_x AS text), CAST(focus_y AS text) FROM images") == [("0.25", "0.5")]
+
+    # `image_version` is 0 unless an image has further rows, as in the next test.
+    checked = {"images": {"id", "focus_x", "focus_y", *image}, "renditions": {"id", "image_version", *rendition}}
+    checked["deletions"] = {"id"}
+    for _, *expected in SINGLE_ROWS.values():
+        for columns, values in zip(checked.values(), expected, strict=True):
+            columns.update(column for column, value in (values or {}).items() if value)
+    for table, columns in checked.items():
+        all_columns = (await db.connection.execute(sa.text(f"SELECT * FROM {table}"))).keys()
+        assert set(all_columns) - columns == set(), table
 
 
 async def test_further_rows_become_renditions_or_deletions(db):
