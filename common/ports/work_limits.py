@@ -84,6 +84,9 @@ class Slots(TaskQueue, Protocol):
     def is_free_for(self, payer: Payer) -> bool:
         """Returns whether the payer would get a slot without waiting."""
 
+    def is_held(self) -> bool:
+        """Returns whether this task holds a slot."""
+
     def slot(
         self, payer: Payer, *, was_admitted: bool = False, estimated_seconds: float | None = None
     ) -> AbstractAsyncContextManager[None]:

@@ -139,6 +139,9 @@ class Limit:
             self._recount(request)
             self._admit()
 
+    def is_held(self) -> bool:
+        return asyncio.current_task() in self._of_task
+
     def has_waited(self) -> bool:
         """Returns whether this task had to wait for the slot that it holds."""
         return (request := self._of_task.get(asyncio.current_task())) is not None and request.has_waited

@@ -73,7 +73,6 @@ async def list_audit_entries(
     only = audit_filter(account, actor, target, since, until, picture)
     query = AUDIT, account, actor, target, str(since), str(until), picture
     before = None if cursor is None else json_in(cursor, _POSITION, *query)
-    async with gateway.limits.searches.slot(caller.payer):
-        items, last = await list_entries(gateway.ports, only, before, limit)
+    items, last = await list_entries(gateway.paid_ports(caller), only, before, limit)
     next_cursor = cursor_of_text(_POSITION.dump_json(last).decode(), *query) if last else None
     return json_response(AuditPage(items=items, next_cursor=next_cursor))

@@ -41,6 +41,7 @@ from gateway.http.list_names import json_list
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image
 from gateway.images.list_images import list_images
+from gateway.paid_ports import paid_ports
 from gateway.rate_limit import check_rate
 from gateway.sources.show_picture import SourcePictures
 
@@ -84,6 +85,7 @@ class CloudPictures:
     ) -> None:
         self._ports = ports
         self._limits = limits
+        self._paid = paid_ports(ports, limits, Payer(source.owner))
         self._source_pictures = source_pictures
         self._presets_only = presets_only
         self.source = source
@@ -160,8 +162,7 @@ class CloudPictures:
         if key is None:
             return None
 
-        async with self._limits.reads.slot(Payer(self.source.owner)):
-            image = await self._ports.keys.by_key(self.source.owner, key)
+        image = await self._paid.keys.by_key(self.source.owner, key)
         if image is None or image.is_copy:
             return None
         return image
@@ -187,8 +188,7 @@ class CloudPictures:
             tags=checked_tags([] if tag is None else [tag], "tag"),
             oldest_first=fields.text("direction").lower() in ("asc", "1"),
         )
-        async with self._limits.searches.slot(Payer(self.source.owner)):
-            page = await list_images(self._ports, self.principal, list_filter, after=after, limit=limit)
+        page = await list_images(self._paid, self.principal, list_filter, after=after, limit=limit)
         return PicturePage([image for image in page.items if self._is_own_picture(image)], page.last)
 
     def _is_own_picture(self, image: Upload) -> bool:
@@ -319,8 +319,7 @@ class CloudPictures:
         An outage is only logged: the new picture is in place already, and these images remain as earlier versions.
         """
         try:
-            async with self._limits.reads.slot(Payer(self.source.owner)):
-                versions = await self._ports.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=False)
+            versions = await self._paid.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=False)
             for version in versions:
                 if version.former_key == key and oldest_id <= version.id <= newest_id:
                     await self._trash_version(version.id)
@@ -363,8 +362,7 @@ class CloudPictures:
         raise Unavailable("database", "a picture keeps changing", "The picture keeps changing. Try again.")
 
     async def _read_image(self, image_id: UUID) -> Image | None:
-        async with self._limits.reads.slot(Payer(self.source.owner)):
-            return await self._ports.images.get(image_id)
+        return await self._paid.images.get(image_id)
 
 
 def _default_extension(kind: Format) -> str:

@@ -37,6 +37,7 @@ from common.ports.work_limits import Slots, WorkLimits
 from common.usecases.fetch_file import stored_sha256
 from gateway.images.copy_files import opened_in_folder, prepare_download
 from gateway.images.get_image import get_current_image, get_image
+from gateway.paid_ports import paid_ports
 
 # How much to ask the object store for at a time. It fits into a socket's send buffer, which on most Linux machines
 # holds 416 KiB (twice net.core.wmem_max).
@@ -127,8 +128,7 @@ async def reread_rendition(ports: Ports, limits: WorkLimits, caller: Principal, 
 
     Raises ImageNotFound.
     """
-    async with limits.reads.slot(caller.payer):
-        found = await ports.images.job(rendition.id)
+    found = await paid_ports(ports, limits, caller.payer).images.job(rendition.id)
     if found is None:
         raise ImageNotFound
     return found.rendition
@@ -141,8 +141,7 @@ async def reread_by_name(
 
     It reads the database, because a rendition that is made again may pass its name to a new one. Raises ImageNotFound.
     """
-    async with limits.reads.slot(caller.payer):
-        image = await get_current_image(ports, caller, image_id)
+    image = await get_current_image(paid_ports(ports, limits, caller.payer), caller, image_id)
     rendition = first_of(image) if name is None else image.named().get(name)
     if rendition is None:
         raise NoSuchRendition

@@ -8,6 +8,7 @@ from common.domain.jobs.report import GONE_AFTER
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
+from gateway.paid_ports import paid_ports
 
 # Together with GONE_AFTER, this is less than a visitor waits for a picture.
 CHECK_SECONDS = 1.0
@@ -64,9 +65,8 @@ class PassedCall:
     async def _read_fit_kinds(self) -> set[str | None] | None:
         """Returns the abilities of each live, fit worker, or None if the database doesn't tell them soon."""
         try:
-            async with asyncio.timeout(READ_SECONDS), self._limits.reads.slot(self._payer):
-                return {
-                    each.abilities for each in await self._ports.reports.live_reports(GONE_AFTER) if not each.why_unfit
-                }
+            async with asyncio.timeout(READ_SECONDS):
+                reports = await paid_ports(self._ports, self._limits, self._payer).reports.live_reports(GONE_AFTER)
         except (Unavailable, TimeoutError):
             return None
+        return {each.abilities for each in reports if not each.why_unfit}

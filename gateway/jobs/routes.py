@@ -98,8 +98,7 @@ async def job_page(
     require_json(request.headers)
     check_may_list(caller)
     start = None if cursor is None else job_in(cursor, JOBS, state, owner)
-    async with gateway.limits.searches.slot(caller.payer):
-        items, following = await list_jobs(gateway.ports, state, owner, start, limit)
+    items, following = await list_jobs(gateway.paid_ports(caller), state, owner, start, limit)
     return json_response(
         JobPage(items=items, next_cursor=cursor_of_job(following, JOBS, state, owner) if following else None)
     )

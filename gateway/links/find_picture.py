@@ -38,6 +38,7 @@ from gateway.images.add_rendition import RenditionPolicy, add_rendition, further
 from gateway.images.copy_files import keep_original
 from gateway.links.auto_format import Choice, is_photo, link_choices
 from gateway.links.retry_picture import retry_picture
+from gateway.paid_ports import paid_ports
 
 CACHE_BYTES = 64 * 1024 * 1024
 UPLOAD_CACHE_BYTES = CACHE_BYTES // 4
@@ -91,6 +92,7 @@ class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
         self._ports = ports
         self._limits = limits
+        self._paid = paid_ports(ports, limits, ANY_VISITOR)
         self._policy = policy
         self._stopping = stopping
         self._cache: Cache[Key, LinkedPicture] = Cache(CACHE_BYTES, CACHED_SECONDS, LinkedPicture.size_bytes)
@@ -232,16 +234,14 @@ class LinkedPictures:
             steps = (
                 parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
             )
-        find = partial(self._ports.renditions.linked, image_id)
-        async with self._limits.reads.slot(ANY_VISITOR):
-            linked = await find(steps.canonical)
+        find = partial(self._paid.renditions.linked, image_id)
+        linked = await find(steps.canonical)
         if linked is None:  # a picture that is beyond the limits is stored under smaller steps
             upload = await self._upload(image_id)
             possible_steps = shrink_unless_exact(steps, upload, self._policy)
             if possible_steps != steps:
                 steps = possible_steps
-                async with self._limits.reads.slot(ANY_VISITOR):
-                    linked = await find(steps.canonical)
+                linked = await find(steps.canonical)
         if linked is None and stale:
             # The picture gave way. Choose its steps afresh, as a gateway does that never saw it.
             self._cache.discard(key)
@@ -290,10 +290,10 @@ class LinkedPictures:
             return picture
         if known and known.body and known.rendition.result == result:
             return replace(picture, body=known.body)
-        read = partial(self._ports.blobs.read, Bucket.PROCESSED, result.key, result.size_bytes + 1)
+        blobs = paid_ports(self._ports, self._limits, Payer(rendition.owner, Party.VISITORS)).blobs
+        read = partial(blobs.read, Bucket.PROCESSED, result.key, result.size_bytes + 1)
         with suppress(BlobNotFound, Unreadable):
-            async with self._limits.transfers.slot(Payer(rendition.owner, Party.VISITORS)):
-                body = await read_object(self._ports.blobs, Bucket.PROCESSED, read)
+            body = await read_object(blobs, Bucket.PROCESSED, read)
             if hashlib.sha256(body).hexdigest() == result.sha256:
                 return replace(picture, body=body)
         return replace(picture, is_lost=True)
@@ -307,8 +307,7 @@ class LinkedPictures:
 
     async def _query_upload(self, image_id: UUID) -> Viewed:
         """Drops names and labels, which can take 100 kilobytes."""
-        async with self._limits.reads.slot(ANY_VISITOR):
-            upload = await self._ports.images.upload(image_id)
+        upload = await self._paid.images.upload(image_id)
         if upload is None:
             raise ImageNotFound
         viewed = Viewed.of(upload, first_processings=())  # a link's steps are its own
@@ -317,8 +316,7 @@ class LinkedPictures:
 
     async def _choose(self, image_id: UUID, choice: Choice) -> Processing:
         if choice.legacy:
-            async with self._limits.reads.slot(ANY_VISITOR):
-                stored = await self._ports.renditions.rendition(image_id, choice.legacy.canonical)
+            stored = await self._paid.renditions.rendition(image_id, choice.legacy.canonical)
             if stored and stored.is_legacy and not stored.failure:
                 return choice.legacy
         if choice.for_photo is None:

@@ -8,6 +8,7 @@ A source or an upload may hide parts of a picture, such as faces. Using it as a 
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from uuid import UUID
 
 from common.dialects.hidden_in_marks import check_mark_at_path, check_mark_by_id
@@ -27,6 +28,7 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.usecases.fetch_file import find_mark
+from gateway.paid_ports import paid_ports
 from gateway.sources.find_image import PathImages
 from gateway.sources.opt_in_formats import check_format_enabled, refusal_for
 from gateway.sources.records import PathImage, Records
@@ -48,7 +50,7 @@ class Watermarks:
         self._sources_that_hide = [each for each in sources if covers_of(each)]
         self._by_id: Cache[UUID, Viewed] = Cache(MAX_CACHED_MARKS, CACHED_SECONDS)
         self._ports = ports
-        self._limits = limits
+        self._paid_by = partial(paid_ports, ports, limits)
         self._records = records
         self._images = images
 
@@ -112,8 +114,7 @@ class Watermarks:
         """Returns any owner's image. It stays in memory only until it changes, because its key or its steps may."""
 
         async def read() -> Viewed:
-            async with self._limits.reads.slot(visitor.payer):
-                image = await self._ports.images.get(mark_id)
+            image = await self._paid_by(visitor.payer).images.get(mark_id)
             if image is None:
                 raise ImageNotFound
             return Viewed.of_image(image)
@@ -129,8 +130,7 @@ class Watermarks:
         content_type = self._records.image(mark_id).content_type
         if content_type is not None:
             return content_type
-        async with self._limits.reads.slot(visitor.payer):
-            mark = loaded or await find_mark(self._ports, visitor.source.owner, mark_id)
+        mark = loaded or await find_mark(self._paid_by(visitor.payer), visitor.source.owner, mark_id)
         if mark is None:
             return None  # this isn't remembered, because another owner's source may find the image
         with self._records.changing_image(mark_id) as record:
@@ -152,9 +152,9 @@ class Watermarks:
         mark = last_mark.upload
         if mark.copy is None or mark.copy.purged_at:
             return False
-        async with self._limits.reads.slot(ANY_VISITOR):
-            current = await find_mark(self._ports, mark.owner, mark.id)
-            path_states = [await self._ports.paths.look_up(mark.owner, each.key) for each in {path, last_mark.path}]
+        paid = self._paid_by(ANY_VISITOR)
+        current = await find_mark(paid, mark.owner, mark.id)
+        path_states = [await paid.paths.look_up(mark.owner, each.key) for each in {path, last_mark.path}]
         # A copy whose file the origin has lost is marked as hidden. A copy that the owner has deleted is gone.
         if current is None or current.copy is None or not current.copy.is_hidden:
             return False

@@ -19,6 +19,7 @@ from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
+from gateway.paid_ports import paid_ports
 from gateway.sources.records import Records, with_version
 
 # How long to remember that a path has no symbolic link. The target of a link is only remembered for CACHED_SECONDS,
@@ -32,8 +33,7 @@ class PathResolver:
     """Finds the files that paths mean, and remembers their targets in the records."""
 
     def __init__(self, ports: Ports, limits: WorkLimits, records: Records) -> None:
-        self._ports = ports
-        self._limits = limits
+        self._ports = paid_ports(ports, limits, ANY_VISITOR)
         self._records = records
 
     def is_unambiguous(self, requested: SourcePath, version: str) -> bool:
@@ -109,14 +109,12 @@ class PathResolver:
         target = self._records.path(requested).target or requested.path
         if target == requested.path:
             return target
-        async with self._limits.reads.slot(ANY_VISITOR):
-            state = await self._ports.paths.look_up(requested.source.owner, requested.key)
+        state = await self._ports.paths.look_up(requested.source.owner, requested.key)
         return requested.path if state.purged_at else target
 
     async def _holder(self, path: SourcePath) -> Upload | None:
         """Returns the image that has the path's key."""
-        async with self._limits.reads.slot(ANY_VISITOR):
-            return await self._ports.keys.by_key(path.source.owner, path.key)
+        return await self._ports.keys.by_key(path.source.owner, path.key)
 
 
 def _takes_precedence(holder: Upload) -> bool:

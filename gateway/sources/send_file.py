@@ -7,6 +7,7 @@ nothing about them is stored. Only requests for missing files are charged to the
 import hashlib
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import partial
 from typing import NamedTuple
 
 from common.dialects.url_parser import ParsedRequest
@@ -38,6 +39,7 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
+from gateway.paid_ports import paid_ports
 from gateway.sources.expiry import check_not_expired
 from gateway.sources.recent_failures import MISSING_SECONDS
 from gateway.sources.unsigned_budget import Visitor, check_path_budget, spend_on_path
@@ -69,6 +71,7 @@ class SourceFiles:
     def __init__(self, ports: Ports, limits: WorkLimits) -> None:
         self._ports = ports
         self._limits = limits
+        self._paid_by = partial(paid_ports, ports, limits)
         # Whether the origin had the file, by a hash of its path. This only decides which requests the budget counts.
         # The origin is asked every time.
         self._was_found: Cache[int, bool] = Cache(MAX_REMEMBERED_PATHS, MISSING_SECONDS)
@@ -151,8 +154,8 @@ class SourceFiles:
     async def _state_of(self, path: SourcePath, visitor: Visitor) -> PathState:
         state = self._states.get(path)
         if state is None:
-            async with self._limits.reads.slot(visitor.payer):
-                state = await self._ports.paths.look_up(path.source.owner, path.source.key_prefix + path.path)
+            key = path.source.key_prefix + path.path
+            state = await self._paid_by(visitor.payer).paths.look_up(path.source.owner, key)
             self._states.put(path, state)
         return state
 
@@ -164,8 +167,7 @@ class SourceFiles:
         refused = self._refused.get(version)
         if refused is None:
             key = path.source.key_prefix + path.path
-            async with self._limits.reads.slot(visitor.payer):
-                refused = await self._ports.paths.refused_hashes(path.source.owner, key, file.file_bytes)
+            refused = await self._paid_by(visitor.payer).paths.refused_hashes(path.source.owner, key, file.file_bytes)
             self._refused.put(version, refused)
         if refused and (self._hashes.get(version) or await self._hashings.run(version)) in refused:
             raise ImageNotFound(NO_FILE)

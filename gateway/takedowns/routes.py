@@ -89,8 +89,7 @@ def takedowns_router() -> APIRouter:
 
 async def take_image_down(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """Trash the image and all others of its file, and keep that file out of your account and its sources."""
-    async with gateway.limits.reads.slot(caller.payer):
-        file = await file_of_image(gateway.ports, caller, image_id)
+    file = await file_of_image(gateway.paid_ports(caller), caller, image_id)
     body = await json_body(request, TakedownRequest, MAX_BODY_BYTES) if has_body(request) else TakedownRequest()
     async with gateway.limits.changes.slot(caller.payer):
         return await _take_down(gateway, caller, file, body.reason)

@@ -28,6 +28,7 @@ from common.usecases.announce import announce_images, cache_image
 from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.record_action import record_replacement
 from gateway.images.add_rendition import RenditionPolicy
+from gateway.paid_ports import paid_ports
 from gateway.uploads.restore_original import restore_original, write_original
 from gateway.uploads.upload_request import StoredFile, UploadRequest
 
@@ -91,10 +92,10 @@ async def store_upload(
 async def _check_not_trashed(ports: Ports, limits: WorkLimits, request: UploadRequest, image: Image) -> None:
     if image.key is None:
         return
-    async with limits.reads.slot(request.payer):
-        if not await ports.paths.was_trashed(image.owner, image.key, image.sha256):
-            return
-        holder = await ports.keys.by_key(image.owner, image.key)
+    paid = paid_ports(ports, limits, request.payer)
+    if not await paid.paths.was_trashed(image.owner, image.key, image.sha256):
+        return
+    holder = await paid.keys.by_key(image.owner, image.key)
     if holder is None or holder.is_copy:
         raise FileTrashed("This file was trashed at this key. Restore its image, or upload it without respect_trash.")
 

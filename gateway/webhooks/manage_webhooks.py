@@ -3,6 +3,8 @@
 Callers manage their own, and an admin also those for everybody.
 
 A webhook belongs to the API key that last made, changed or enabled it, and pauses when that key ends.
+
+The use cases expect the caller's paid ports.
 """
 
 import base64
@@ -18,35 +20,34 @@ from common.domain.events.webhook import EVERYBODY, Delivery, Webhook
 from common.domain.ids import uuid7
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from common.ports import Ports
-from common.ports.work_limits import WorkLimits
 from common.resources import WEBHOOKS
 from common.usecases.record_action import record_action
+from gateway.paid_ports import one_slot
+from gateway.port_slots import Pool
 
 MAX_WEBHOOKS = 20
 SECRET_BYTES = 32
 
 
-async def list_webhooks(ports: Ports, limits: WorkLimits, caller: Principal) -> Sequence[Webhook]:
+async def list_webhooks(ports: Ports, caller: Principal) -> Sequence[Webhook]:
     """Returns the caller's webhooks, and for an admin also those for everybody."""
     owners = [caller.subject, EVERYBODY] if caller.is_admin else [caller.subject]
-    async with limits.reads.slot(caller.payer):
-        return await ports.webhooks.webhooks_of(owners)
+    return await ports.webhooks.webhooks_of(owners)
 
 
-async def find_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> Webhook:
+async def find_webhook(ports: Ports, caller: Principal, webhook_id: str) -> Webhook:
     """Returns a webhook that the caller may manage.
 
     Raises WebhookNotFound, also if it is somebody else's.
     """
-    async with limits.reads.slot(caller.payer):
-        webhook = await ports.webhooks.webhook(_parse_id(webhook_id))
+    webhook = await ports.webhooks.webhook(_parse_id(webhook_id))
     if webhook is None or not (webhook.owner == caller.subject or (webhook.owner == EVERYBODY and caller.is_admin)):
         raise _not_found()
     return webhook
 
 
 async def create_webhook(
-    ports: Ports, limits: WorkLimits, caller: Principal, url: str, types: Sequence[EventType], owner: str | None
+    ports: Ports, caller: Principal, url: str, types: Sequence[EventType], owner: str | None
 ) -> Webhook:
     """Creates a webhook that sends events of these types to `url`.
 
@@ -68,7 +69,7 @@ async def create_webhook(
         key_name=caller.key_name,
         key_hash=caller.key_hash,
     )
-    async with limits.changes.slot(caller.payer):
+    async with one_slot(ports, Pool.CHANGES):
         await ports.webhooks.add_webhook(webhook, MAX_WEBHOOKS)
         await record_action(ports, caller.actor, Action.WEBHOOK_ADD, webhook.owner, webhook.id)
     return webhook
@@ -76,7 +77,6 @@ async def create_webhook(
 
 async def change_webhook(
     ports: Ports,
-    limits: WorkLimits,
     caller: Principal,
     webhook: Webhook,
     *,
@@ -98,7 +98,7 @@ async def change_webhook(
     maker = caller if takes_over else None
     if url is not None:
         ports.web.check(url)
-    async with limits.changes.slot(caller.payer):
+    async with one_slot(ports, Pool.CHANGES):
         changed = await ports.webhooks.change_webhook(webhook.id, url=url, types=types, enabled=enabled, maker=maker)
         if changed is not None and changed != webhook:
             await record_action(ports, caller.actor, Action.WEBHOOK_CHANGE, webhook.owner, webhook.id)
@@ -107,37 +107,34 @@ async def change_webhook(
     return changed
 
 
-async def delete_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> None:
+async def delete_webhook(ports: Ports, caller: Principal, webhook_id: str) -> None:
     """Deletes a webhook that the caller may manage.
 
     Raises WebhookNotFound.
     """
-    webhook = await find_webhook(ports, limits, caller, webhook_id)
-    async with limits.changes.slot(caller.payer):
+    webhook = await find_webhook(ports, caller, webhook_id)
+    async with one_slot(ports, Pool.CHANGES):
         if not await ports.webhooks.remove_webhook(webhook.id):
             raise _not_found()
         await record_action(ports, caller.actor, Action.WEBHOOK_DELETE, webhook.owner, webhook.id)
 
 
-async def list_deliveries(
-    ports: Ports, limits: WorkLimits, caller: Principal, webhook: Webhook, before: UUID | None, limit: int
-) -> Sequence[Delivery]:
+async def list_deliveries(ports: Ports, webhook: Webhook, before: UUID | None, limit: int) -> Sequence[Delivery]:
     """Returns a page of a webhook's deliveries.
 
     `webhook` comes from `find_webhook`.
 
     The newest event comes first.
     """
-    async with limits.searches.slot(caller.payer):
-        return await ports.webhooks.deliveries(webhook.id, before, limit)
+    return await ports.webhooks.deliveries(webhook.id, before, limit)
 
 
-async def send_test_event(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> Delivery:
+async def send_test_event(ports: Ports, caller: Principal, webhook_id: str) -> Delivery:
     """Sends a test event to a webhook.
 
     Raises WebhookNotFound, and InvalidParameter if the webhook is paused or disabled.
     """
-    webhook = await _find_active(ports, limits, caller, webhook_id)
+    webhook = await _find_active(ports, caller, webhook_id)
     # The event is about no image.
     event = Event(
         id=uuid7(),
@@ -147,20 +144,16 @@ async def send_test_event(ports: Ports, limits: WorkLimits, caller: Principal, w
         owner=caller.subject,
         created_at=datetime.now(UTC),
     )
-    async with limits.changes.slot(caller.payer):
-        return await ports.webhooks.add_delivery(webhook.id, event)
+    return await ports.webhooks.add_delivery(webhook.id, event)
 
 
-async def retry_delivery(
-    ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str, event_id: str
-) -> Delivery:
+async def retry_delivery(ports: Ports, caller: Principal, webhook_id: str, event_id: str) -> Delivery:
     """Has an event delivered to a webhook again.
 
     Raises WebhookNotFound, and InvalidParameter if the webhook is paused or disabled.
     """
-    webhook = await _find_active(ports, limits, caller, webhook_id)
-    async with limits.changes.slot(caller.payer):
-        delivery = await ports.webhooks.retry_delivery(webhook.id, _parse_id(event_id))
+    webhook = await _find_active(ports, caller, webhook_id)
+    delivery = await ports.webhooks.retry_delivery(webhook.id, _parse_id(event_id))
     if delivery is None:
         raise _not_found()
     return delivery
@@ -178,8 +171,8 @@ def _check_admin_key(caller: Principal) -> None:
         )
 
 
-async def _find_active(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> Webhook:
-    webhook = await find_webhook(ports, limits, caller, webhook_id)
+async def _find_active(ports: Ports, caller: Principal, webhook_id: str) -> Webhook:
+    webhook = await find_webhook(ports, caller, webhook_id)
     if webhook.paused:
         reason = f"the webhook is paused, because the API key {webhook.key_name} was revoked or has expired"
         raise InvalidParameter("enabled", f"{reason}; check its url, and then enable it, with PATCH")

@@ -175,8 +175,7 @@ async def read_status(caller: CallerOrReader, image_id: ImageId, request: Reques
 # can really use.
 async def read_content(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The processed picture, whatever `Accept` says; `409` until there is one."""
-    async with gateway.limits.reads.slot(caller.payer):
-        content = await find_content(gateway.ports, caller, image_id)
+    content = await find_content(gateway.paid_ports(caller), caller, image_id)
     return await result_response(request, gateway, caller, content, CACHED, image_id)
 
 
@@ -224,11 +223,10 @@ async def _wait_if_asked(
 
 
 async def _picture_of(gateway: Gateway, caller: Principal, image: Image) -> Content:
-    async with gateway.limits.reads.slot(caller.payer):
-        if image.status.is_final:
-            return content_of(first_of(image))
-        # The image may have come from the cache, and have completed since.
-        return await find_content(gateway.ports, caller, image.id)
+    if image.status.is_final:
+        return content_of(first_of(image))
+    # The image may have come from the cache, and have completed since.
+    return await find_content(gateway.paid_ports(caller), caller, image.id)
 
 
 def _change_of(request: Request, body: ImageChange, image: Image) -> Change:
