@@ -15,7 +15,8 @@ from common.formats import Format
 from worker.imaging.decoding.damage import lack_of_memory_is_told
 from worker.imaging.decoding.icc_profiles import display_p3
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding.avif import write_animated_avif
+from worker.imaging.encoding.animated_avif import write_animated_avif
+from worker.imaging.encoding.animated_webp import write_animated_webp
 from worker.imaging.encoding.gif import write_gif
 from worker.imaging.encoding.ico import write_ico
 from worker.imaging.encoding.jxl import write_jxl
@@ -23,7 +24,6 @@ from worker.imaging.encoding.lossy import write_avif, write_jpeg, write_lossless
 from worker.imaging.encoding.png import write_apng, write_png
 from worker.imaging.encoding.preparation import flattened, with_colours_spread, without_hidden_colours
 from worker.imaging.encoding.tiff import write_tiff
-from worker.imaging.encoding.webp import write_animated_webp
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
