@@ -10,9 +10,9 @@ from common.formats import Format, png
 from common.formats.header import Header
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.graphics import is_graphic
-from worker.imaging.encoding.lossy import may_win_without_loss
 from worker.imaging.encoding.own_palette import with_new_palette
 from worker.imaging.encoding.preparation import flattened, has_alpha, without_hidden_colours
+from worker.imaging.encoding.webp import may_win_without_loss
 from worker.imaging.output import Output
 from worker.imaging.reuse import bare_original
 

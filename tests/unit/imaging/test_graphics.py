@@ -11,7 +11,7 @@ from common.formats import Limits
 from tests.support.pictures import photo
 from tests.support.rendering import render
 from worker.imaging.decoding import decode
-from worker.imaging.encoding import graphics, lossy
+from worker.imaging.encoding import avif, graphics
 
 
 def png(picture, **options):
@@ -84,7 +84,7 @@ def test_high_effort_stays_slower(tmp_path, saves):
 
 
 def test_large_graphic_keeps_its_speed(tmp_path, saves, monkeypatch):
-    monkeypatch.setattr(lossy, "_GRAPHICS_AVIF_PIXELS", 320 * 180 - 1)
+    monkeypatch.setattr(avif, "_GRAPHICS_MAX_PIXELS", 320 * 180 - 1)
 
     render(tmp_path, png(chart()), "format:avif", is_quick=True)
 

@@ -10,7 +10,7 @@ from common.domain.sources.optimizations import Optimizations
 from common.formats import sniff
 from tests.support.pictures import photo
 from tests.support.rendering import render
-from worker.imaging.encoding import lossy
+from worker.imaging.encoding import webp
 
 
 def saved(picture, kind, **options):
@@ -92,8 +92,10 @@ def test_graphic_becomes_a_lossless_webp(tmp_path):
 )
 def test_photo_and_resized_graphic_are_not_encoded_without_loss(picture, steps, tmp_path, monkeypatch):
     sizes = []
-    webp = lossy._webp
-    monkeypatch.setattr(lossy, "_webp", lambda image, **options: sizes.append(image.height) or webp(image, **options))
+    encode = webp.encode_webp
+    monkeypatch.setattr(
+        webp, "encode_webp", lambda image, **options: sizes.append(image.height) or encode(image, **options)
+    )
 
     result = lighter(tmp_path, saved(picture, "PNG"), f"{steps}|quality:62", Optimizations.LOSSLESS_WEBP)
 

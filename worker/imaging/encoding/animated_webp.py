@@ -29,6 +29,7 @@ from worker.imaging.encoding.frame_differences import (
     with_holes,
 )
 from worker.imaging.encoding.preparation import has_alpha, with_colours_spread
+from worker.imaging.encoding.webp import encode_webp
 
 # With 6, a frame with holes takes ten times as long.
 _METHODS = {Effort.NORMAL: 2, Effort.HIGH: 5}
@@ -153,9 +154,7 @@ def _smallest(image: Image.Image, quality: int | None, effort: Effort) -> bytes:
 
 def _coded(image: Image.Image, **options: int) -> bytes:
     """Returns the chunks with the pixels of a still WebP."""
-    file = io.BytesIO()
-    image.save(file, "WEBP", **options)
-    chunks = file.getvalue()[_RIFF_BYTES:]
+    chunks = encode_webp(image, **options)[_RIFF_BYTES:]
     return chunks[_VP8X_BYTES:] if chunks.startswith(b"VP8X") else chunks
 
 
