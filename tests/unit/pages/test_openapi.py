@@ -7,7 +7,7 @@ import pytest
 from fastapi import FastAPI
 
 from common.domain.processings.processing import parse
-from gateway.pages.openapi import NO_JSON
+from gateway.pages.openapi_generators import NO_JSON
 from tests.support.gateway import CONTENTS, ORIGINAL, RESOURCES, World
 
 IMAGES = "/api/v1/images"

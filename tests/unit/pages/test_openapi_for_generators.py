@@ -5,7 +5,8 @@
 
 import pytest
 
-from gateway.pages.openapi import NO_JSON, OWN, WAITING, WITH_LOCATION
+from gateway.pages.openapi_generators import NO_JSON
+from gateway.pages.openapi_responses import OWN, WAITING, WITH_LOCATION
 from tests.support.gateway import World
 
 
