@@ -71,6 +71,10 @@ class JobGroup:
     reason: str | None = None
     owners: dict[str, int] = field(default_factory=dict)
 
+    @property
+    def delayed_since(self) -> datetime:
+        return self.first_error_at or self.earliest
+
 
 @dataclass(frozen=True, slots=True)
 class Counted:
