@@ -18,7 +18,14 @@ from cli.copying.folder import uses_bucket
 from cli.copying.progress import Progress
 from cli.embedded.served_folder import BLOBS
 from cli.messages import RequestFailed, counted, printable
-from common.adapters.sql.schema.snapshot import Snapshot, StoredObject
+from common.adapters.sql.schema.snapshot import Snapshot
+from common.adapters.sql.schema.snapshot_objects import (
+    StoredObject,
+    count_objects,
+    has_object,
+    list_objects,
+    list_variants,
+)
 from common.domain.sources.variant import VariantId
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import BlobStore, Bucket
@@ -37,14 +44,14 @@ async def transfer_objects(blobs: BlobStore, data: Path, snapshot: Snapshot, *, 
     Raises RequestFailed if objects are lost or damaged, unless `skip_damaged` is set.
     """
     server_used_bucket = uses_bucket(data)
-    items: Iterator[Item] = snapshot.objects()
-    total = snapshot.count_objects()
+    items: Iterator[Item] = list_objects(snapshot)
+    total = count_objects(snapshot)
     if not server_used_bucket:
         await _check_no_foreign_pictures(blobs, snapshot)
         # Variants on the disk are copied to keep the cache warm. Those in a bucket need no copy, and no check either,
         # because the service makes a lost variant again.
-        items = chain(items, snapshot.variants())
-        total += snapshot.count("variants")
+        items = chain(items, list_variants(snapshot))
+        total += snapshot.count_rows("variants")
     progress = Progress("files", total)
 
     async def transfer(item: Item) -> None:
@@ -117,7 +124,7 @@ async def _check_no_foreign_pictures(blobs: BlobStore, snapshot: Snapshot) -> No
     """
     async for key in blobs.keys(Bucket.RAW):
         looks_like_original = KEYS[Bucket.RAW].fullmatch(key)
-        if looks_like_original and not snapshot.names(Bucket.RAW, key):
+        if looks_like_original and not has_object(snapshot, Bucket.RAW, key):
             raise RequestFailed(
                 f"The object store has other pictures, such as {Bucket.RAW}/{printable(key)}. "
                 "Use other buckets, or S3_PREFIX. "

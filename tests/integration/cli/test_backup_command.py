@@ -99,14 +99,14 @@ def test_backup_leaves_out_variants_and_their_rows(data, target):
 def test_backup_shows_one_moment_despite_deletions_and_uploads(data, target, monkeypatch):
     deleted = data.add(b"deleted")
     before = files_in(data.path / "blobs")
-    copy_database = backup.copy_database
+    take_snapshot = backup.take_snapshot
 
     def copy_and_change(*paths):
-        copy_database(*paths)
+        take_snapshot(*paths)
         data.delete(deleted)
         data.add(b"later")
 
-    monkeypatch.setattr(backup, "copy_database", copy_and_change)
+    monkeypatch.setattr(backup, "take_snapshot", copy_and_change)
 
     assert back_up(data, target).returncode == 0
     assert (ids_in(target), files_in(target / "blobs")) == ({deleted.hex}, before)
@@ -115,9 +115,9 @@ def test_backup_shows_one_moment_despite_deletions_and_uploads(data, target, mon
 
 def test_backup_has_only_the_result_of_its_moment_despite_remakes(data, target, monkeypatch):
     image = data.add(b"one")
-    copy_database = backup.copy_database
+    take_snapshot = backup.take_snapshot
     seen = set()
-    monkeypatch.setattr(backup, "copy_database", lambda *paths: (copy_database(*paths), data.remake(image)))
+    monkeypatch.setattr(backup, "take_snapshot", lambda *paths: (take_snapshot(*paths), data.remake(image)))
 
     for _ in range(2):
         assert back_up(data, target).returncode == 0

@@ -14,6 +14,7 @@ from cli.embedded.settings import folder_settings
 from cli.server import serve
 from common.adapters.sql.connections.engine import MAX_IDLE_LOG_BYTES, connect_sqlite
 from common.adapters.sql.schema.snapshot import open_snapshot
+from common.adapters.sql.schema.snapshot_objects import list_objects
 from common.config.settings import load
 from common.errors import WrongConfiguration
 from tests.support.commands import run_command
@@ -199,7 +200,10 @@ def test_backup_of_many_copies_needs_no_temporary_file(data):
             CREATE TABLE images AS SELECT * FROM many;
         """)
 
-    with open_snapshot(data.path / "images.db", is_checked=True) as snapshot, closing(snapshot.objects()) as objects:
+    with (
+        open_snapshot(data.path / "images.db", is_checked=True) as snapshot,
+        closing(list_objects(snapshot)) as objects,
+    ):
         assert next(objects).is_cache
         opened = []
         for handle in Path("/proc/self/fd").iterdir():

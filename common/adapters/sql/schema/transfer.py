@@ -100,7 +100,7 @@ class TransferTarget:
         return [name for name in self._tables if name != "names" and await self._select("true", name)]
 
     def count_rows(self) -> int:
-        return sum(self._snapshot.count(f'"{name}"') for name in self._tables if name not in _DERIVED)
+        return sum(self._snapshot.count_rows(name) for name in self._tables if name not in _DERIVED)
 
     @asynccontextmanager
     async def locked(self) -> AsyncIterator[None]:
@@ -124,7 +124,7 @@ class TransferTarget:
             if name not in _DERIVED:
                 await self._copy(name, advance)
             counts[name] = await self._select("count(*)", name)
-            if counts[name] != (expected := self._snapshot.count(f'"{name}"')):
+            if counts[name] != (expected := self._snapshot.count_rows(name)):
                 raise Unavailable(
                     "database", f"{name} got {counts[name]} rows instead of {expected}, so no row was kept"
                 )
@@ -136,7 +136,7 @@ class TransferTarget:
         await self._postgres.execute("UPDATE renditions SET due_at = now() WHERE state IS NOT NULL")
         await self._postgres.execute("UPDATE deletions SET due_at = now()")
         # With the server's claims, this database may delete in its bucket if the server could.
-        claims = self._snapshot.rows("name", f"chores WHERE name LIKE '{CLAIM}%'").fetchall()
+        claims = self._snapshot.query("SELECT name FROM chores WHERE name LIKE ?", f"{CLAIM}%").fetchall()
         for name in [self._receipt, *(claim[0] for claim in claims)]:
             await self._postgres.execute(
                 "INSERT INTO chores (name, due_at) VALUES ($1, now()) ON CONFLICT DO NOTHING", name
@@ -160,9 +160,9 @@ class TransferTarget:
         readers = {name: _READERS.get(kind) for name, kind in types.items()}
         if table == "events":
             # On PostgreSQL, positions are numbers of transactions. These come before all of them, in the same order.
-            (latest,) = self._snapshot.rows("max(position)", "events").fetchone()
+            (latest,) = self._snapshot.query("SELECT max(position) FROM events").fetchone()
             readers["position"] = lambda position: position - latest
-        rows = self._snapshot.rows(_quoted(list(types)), f'"{table}"')
+        rows = self._snapshot.query(f'SELECT {_quoted(list(types))} FROM "{table}"')  # noqa: S608 - the schema's names
         while batch := rows.fetchmany(BATCH):
             records = [
                 [
