@@ -270,7 +270,7 @@ The old image
     from cli.moving.importing.columns import ListOptions
     from cli.moving.importing.command import run_import
     from cli.moving.importing.inputs import open_source
-    from cli.moving.importing.store_files import ImportOptions
+    from cli.moving.importing.options import ImportOptions
     from cli.moving.push.command import requested_renditions, requested_tags
     from common.config.settings import load
     from common.domain.delivery.link import slashes_to_bars

@@ -9,9 +9,10 @@ import pytest
 
 from cli.moving.importing.columns import ListOptions
 from cli.moving.importing.fingerprints import Fingerprints
+from cli.moving.importing.importer import Importer
 from cli.moving.importing.inputs import open_source
 from cli.moving.importing.manifest import MANIFEST
-from cli.moving.importing.store_files import Importer, ImportOptions
+from cli.moving.importing.options import ImportOptions
 from image_processor_client import AsyncClient
 from tests.support.gateway import PICTURE
 

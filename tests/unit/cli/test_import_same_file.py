@@ -6,7 +6,8 @@ import pytest
 
 from cli.moving.importing.entry import Entry
 from cli.moving.importing.fingerprints import Fingerprints
-from cli.moving.importing.store_files import Importer, ImportOptions
+from cli.moving.importing.importer import Importer
+from cli.moving.importing.options import ImportOptions
 from image_processor_client import AsyncClient
 from tests.support.gateway import PICTURE
 

@@ -7,7 +7,8 @@ import httpx
 from cli.moving.importing import url_source
 from cli.moving.importing.columns import ListOptions
 from cli.moving.importing.fingerprints import Fingerprints
-from cli.moving.importing.store_files import Importer, ImportOptions
+from cli.moving.importing.importer import Importer
+from cli.moving.importing.options import ImportOptions
 from cli.moving.push.send_files import UPLOADS_AT_ONCE
 from image_processor_client import AsyncClient
 from tests.support.gateway import PICTURE
