@@ -14,7 +14,7 @@ def base_url(endpoint: str, region: str, addressing_style: str) -> BaseURL:
     """Returns the store's base URL, which names buckets in the path or in the host name.
 
     `addressing_style`: auto, path or virtual.
-    An IP address has no subdomains, so it always gets path. Raises ValueError.
+    An IP address has no subdomains, so it always gets the style `path`. Raises ValueError.
     """
     url = BaseURL(endpoint=endpoint if "://" in endpoint else f"http://{endpoint}", region=region)
     if addressing_style == "path" or _IP_ADDRESS.fullmatch(url.host):
