@@ -17,7 +17,6 @@ from common.ports.upkeep import Upkeep
 from gateway.state import Gateway
 from tests.conftest import require_url
 from tests.support.databases import postgres_database, sqlite_database
-from tests.support.fake_stores import FakeStores
 from tests.support.gateway import running
 from tests.support.stores import AllStores, SqlStores
 
@@ -95,18 +94,14 @@ async def idle_stores(migrated: Callable[[str], Awaitable[str]]) -> AsyncIterato
 
 
 # SQLite and PostgreSQL share their classes, and the quick end-to-end tests run on PostgreSQL.
-@pytest.fixture(
-    params=[pytest.param("fake", marks=pytest.mark.slow), "sqlite", pytest.param("postgres", marks=pytest.mark.slow)]
-)
+@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.slow)])
 async def images(
     request: pytest.FixtureRequest,
     migrated: Callable[[str], Awaitable[str]],
     idle_stores: dict[str, SqlStores],
 ) -> AsyncIterator[AllStores]:
     """An empty store."""
-    if (kind := request.param) == "fake":
-        yield FakeStores()
-        return
+    kind = request.param
     if (store := idle_stores.pop(kind, None)) is None:
         url = await migrated(kind)
         # Races need their calls to overlap, and the pool would let a burst share two connections.
@@ -159,9 +154,6 @@ async def _make_idle(store: SqlStores) -> None:
 @pytest.fixture
 def upkeep(images: AllStores) -> Upkeep:
     """Of the same rows."""
-    if isinstance(images, FakeStores):
-        return images
-    assert isinstance(images, SqlStores)
     return images
 
 

@@ -10,7 +10,7 @@ from common.config.settings import Settings
 from common.domain.accounts.principal import pseudonym
 from common.domain.ids import uuid7
 from common.ports.audit_log import AuditFilter
-from tests.support.fake_audit import an_entry
+from tests.support.audit_entries import an_entry
 from tests.support.gateway import ADMIN, ALICE, slug
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores

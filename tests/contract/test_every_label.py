@@ -98,7 +98,7 @@ def test_each_label_has_a_column():
     assert not missing, f"Add {missing} to ImageRow in common/adapters/sql/images/tables.py, with a migration"
 
 
-@pytest.mark.parametrize("images", ["fake"], indirect=True)
+@pytest.mark.parametrize("images", ["sqlite"], indirect=True)
 async def test_each_field_of_the_form_is_documented(world):
     upload = world.app.openapi()["paths"]["/api/v1/images"]["post"]
     documented = upload["requestBody"]["content"]["multipart/form-data"]["schema"]["properties"]
@@ -137,7 +137,7 @@ async def test_a_ticket_sets_a_label(world, name):
     assert await shown(world, image_id, name) == EXAMPLES[name], "See `checked` in gateway/requests/options.py"
 
 
-@pytest.mark.parametrize("images", ["fake"], indirect=True)
+@pytest.mark.parametrize("images", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("name", LABEL_NAMES)
 async def test_every_request_checks_a_label(world, name):
     image_id = await world.uploaded(processing="none")
@@ -152,7 +152,7 @@ async def test_every_request_checks_a_label(world, name):
     assert not unchecked, f"Call the check of `{name}` in {unchecked}"
 
 
-@pytest.mark.parametrize("images", ["fake"], indirect=True)
+@pytest.mark.parametrize("images", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("name", LABEL_NAMES)
 async def test_the_python_client_sends_a_label(world, name):
     label = {name: EXAMPLES[name]}

@@ -138,7 +138,7 @@ async def test_uploads_that_race_the_deletion_of_the_keys_image_agree_on_the_nex
         responses: list[Image] = []
         while not responses or responses[-1] == first:
             responses.append((await images.add(image(), HOUR, KEY)).image)
-            await asyncio.sleep(0)  # the fake never makes anybody wait
+            await asyncio.sleep(0)
         return responses
 
     async with asyncio.timeout(60), asyncio.TaskGroup() as group:

@@ -11,7 +11,6 @@ from common.domain.images.image import IdempotencyKey, Image
 from common.domain.jobs.job import image_of
 from common.ports.catalog import ListFilter
 from tests.support.builders import image
-from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR, PAST, Make, claimed, completed, due, due_deletions, in_every_state
 from tests.support.stores import AllStores
 
@@ -79,8 +78,6 @@ async def test_a_deleted_image_is_not_found(images: AllStores) -> None:
 
 
 async def test_an_upload_that_is_too_late_does_not_take_its_key(images: AllStores) -> None:
-    if isinstance(images, FakeStores):
-        pytest.skip("the fake has no transactions to undo")
     new = image()
     await images.resolve_add(new, HOUR)
     assert not await add_too_late(images, new, KEY)

@@ -11,10 +11,10 @@ from common.adapters.sql.jobs import backlog
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.processings.processing import parse
 from tests.support.builders import cause
-from tests.support.fake_reports import a_report
 from tests.support.gateway import ADMIN, ALICE, running
 from tests.support.image_stores import FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
 from tests.support.remakes import Library
+from tests.support.reports import a_report
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

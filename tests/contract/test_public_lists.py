@@ -86,7 +86,7 @@ async def test_a_match_behind_many_other_closed_windows_is_found(images, monkeyp
     assert len(await listed(images, limit=10, public=False)) == 5
 
 
-@pytest.mark.parametrize("images", ["fake"], indirect=True)
+@pytest.mark.parametrize("images", ["sqlite"], indirect=True)
 async def test_lists_and_archives_take_the_filter_and_a_cursor_is_tied_to_it(world):
     public_id = await world.uploaded(processing="none")
     for _ in range(2):

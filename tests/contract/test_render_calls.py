@@ -39,8 +39,8 @@ from gateway.images.call_worker import WorkerCall, measure_on_worker
 from gateway.limits import GatewayLimits
 from tests.support.brokers import running_valkey
 from tests.support.databases import execute
-from tests.support.fake_reports import a_report
 from tests.support.polling import eventually
+from tests.support.reports import a_report
 
 NO_REDIS = "redis://127.0.0.1:1"
 MADE_AT = datetime(2026, 1, 2, tzinfo=UTC)

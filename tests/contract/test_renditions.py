@@ -172,7 +172,6 @@ async def test_a_page_of_very_many_renditions_ends_early(
     images: AllStores, are_alike: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("common.adapters.sql.images.catalog.PAGE_ROWS", 10)
-    monkeypatch.setattr("tests.support.fake_stores.PAGE_ROWS", 10)
     names = dict.fromkeys("abc", "flip")
     uploads = [
         image(processing="flip", names=names) if are_alike else several("flip", "mirror", "resize:1") for _ in range(8)

@@ -11,8 +11,8 @@ from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import jobs_of
 from common.ports.report_store import FailureCount
 from tests.support.builders import cause, several
-from tests.support.fake_reports import a_report
 from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
+from tests.support.reports import a_report
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

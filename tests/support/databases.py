@@ -42,12 +42,12 @@ def sqlite_database(folder: Path) -> str:
 
     It is a copy, because the migrations take most of a second.
     """
-    (folder / "images.db").write_bytes(_migrated_sqlite())
+    (folder / "images.db").write_bytes(migrated_sqlite())
     return f"sqlite:///{folder / 'images.db'}"
 
 
 @cache
-def _migrated_sqlite() -> bytes:
+def migrated_sqlite() -> bytes:
     # In a thread, because the caller may run an event loop.
     with TemporaryDirectory() as folder, ThreadPoolExecutor(1) as thread:
         thread.submit(upgrade, f"sqlite:///{folder}/images.db").result()

@@ -1,4 +1,4 @@
-"""The gateway over fakes, asked as a client would ask it."""
+"""The gateway over SQLite and fakes of the other services, asked as a client would ask it."""
 
 import hashlib
 from collections.abc import AsyncIterator
@@ -30,8 +30,8 @@ from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
 from gateway.state import Gateway
-from tests.support.fake_stores import FakeStores
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeTokenVerifier
+from tests.support.memory_stores import MemoryStores
 from tests.support.pictures import photo_jpeg
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
 
@@ -77,7 +77,7 @@ class World:
 
     def __init__(self, **settings: Any) -> None:
         self.settings = Settings(_env_file=None, **settings) if settings else DEFAULTS
-        self.images = FakeStores()
+        self.images = MemoryStores()
         self.blobs = FakeBlobStore()
         self.queue = MemoryQueue()
         self.cache = MemoryStatusCache()
@@ -92,8 +92,7 @@ class World:
         self.events = FakeEventLog()
         self.handover = MemorySelectionStore()
         self.ports = Ports(
-            **self.images.ports,
-            events=self.events,
+            **self.images.ports | {"events": self.events, "webhooks": NO_WEBHOOKS},
             blobs=self.blobs,
             queue=self.queue,
             messages=self.queue,
@@ -102,7 +101,6 @@ class World:
             renders=MemoryRenderCalls(),
             selections=self.handover,
             tokens=self.tokens,
-            webhooks=NO_WEBHOOKS,
             web=NO_WEB,
             sources=ConfiguredSources(self.settings.named_sources.values()),
         )

@@ -4,7 +4,6 @@ Leases end by being negative: nobody waits for a clock.
 """
 
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -16,8 +15,7 @@ from common.domain.images.deletion import Deletion
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.jobs.job import Job, jobs_of
 from tests.support.builders import cause, image
-from tests.support.fake_stores import FakeStores
-from tests.support.stores import AllStores, SqlStores
+from tests.support.stores import AllStores
 
 HOUR = timedelta(hours=1)
 PAST = -HOUR
@@ -80,11 +78,6 @@ FENCED: dict[str, Write] = {
 
 async def age_messages(images: AllStores, age: timedelta = HOUR) -> None:
     """Every message there is was put in its queue that much earlier."""
-    if isinstance(images, FakeStores):
-        for row in images.rows.values():
-            row.queued_at = row.queued_at and row.queued_at - age
-        return
-    assert isinstance(images, SqlStores)
     async with images._from_pool(images._engine) as connection:
         job = RENDITIONS.c
         for at in set(await connection.scalars(select(job.queued_at).where(job.queued_at.is_not(None)))):
@@ -107,9 +100,4 @@ async def due_deletions(images: AllStores) -> list[Deletion]:
 async def age_keys(images: AllStores, age: timedelta) -> None:
     """Every key there is was used that long ago: what is stored is changed, as nobody can change a database's clock."""
     used = datetime.now(UTC) - age
-    if isinstance(images, FakeStores):
-        images.keys = {name: replace(key, at=used) for name, key in images.keys.items()}
-    else:
-        assert isinstance(images, SqlStores)
-        async with images._from_pool(images._engine) as connection:
-            await connection.execute(update(KEYS).values(created_at=used))
+    await images.execute(update(KEYS).values(created_at=used))

@@ -49,6 +49,7 @@ class Promises:
 
     def __init__(self, world: World, retry: RetryPolicy) -> None:
         self.world = world
+        world.images.record_history()
         self.retry = retry
         self.accepted: dict[UUID, bytes] = {}
         self.deleted: set[UUID] = set()
@@ -80,9 +81,11 @@ class Promises:
                 assert (old.status, new.status) in TRANSITIONS
                 fence = before.fence + (new.status is PROCESSING or old.status.is_final)
                 assert after.fence == fence
+                if old.status is PROCESSING is new.status:
+                    assert after.was_due <= new.updated_at, "taken from a worker whose lease runs"
                 if new.status is COMPLETED:
                     assert new.result
-                    assert new.result.key[:-12] == f"{after.id}/{fence}", "completed by a worker that had lost it"
+                    assert new.result.key[:-12] == f"{new.id}/{fence}", "completed by a worker that had lost it"
                 if old.status.is_final:
                     assert new.attempts == 0
                     assert self.is_redriven
@@ -129,7 +132,7 @@ class Promises:
         for image_id in self.deleted | (world.images.history.keys() - world.images.rows.keys()):
             assert image_id not in world.images.rows
             assert not await known(world.cache, image_id)
-        assert all(key.image_id in world.images.rows for key in world.images.keys.values()), "a key is stuck"
+        assert set(world.images.keys.values()) <= world.images.rows.keys(), "a key is stuck"
         await self._check_objects()
 
     def _check_final(self, job: Job, content: bytes) -> None:

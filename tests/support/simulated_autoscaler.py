@@ -18,8 +18,8 @@ from common.domain.jobs.job import Account
 from common.domain.jobs.report import Tally
 from common.observability.telemetry import UNFINISHED, WORKERS_WANTED
 from common.ports.upkeep import Backlog
-from tests.support.fake_reports import NOW, FakeReportStore
 from tests.support.fakes import FakeBlobStore
+from tests.support.reports import NOW
 from tests.support.virtual_time import now
 from worker.renders.render_slots import RenderSlots
 from worker.upkeep.measure_backlog import measure
@@ -53,7 +53,7 @@ class Cluster:
         self._queue = deque()
         self._arrived = asyncio.Event()
         self._rendering = 0
-        self._reports = FakeReportStore()
+        self._reports = {}
         self._pods = []
         self._tasks = []
 
@@ -86,6 +86,12 @@ class Cluster:
         shed = sum(self._time - at < SHED_COUNTS_SECONDS for at in self.refusals)
         return len(self._queue) + self._rendering + shed if self._by_path else 0
 
+    async def save_report(self, report):
+        self._reports[report.id] = report
+
+    async def live_reports(self, within):
+        return [each for each in self._reports.values() if not each.has_stopped]
+
     async def now(self):
         return NOW
 
@@ -105,7 +111,7 @@ class Cluster:
 
     async def _work(self, pod, start_seconds):
         await asyncio.sleep(start_seconds)
-        ports = SimpleNamespace(upkeep=self, renders=self, reports=self._reports, blobs=FakeBlobStore(), gauge=None)
+        ports = SimpleNamespace(upkeep=self, renders=self, reports=self, blobs=FakeBlobStore(), gauge=None)
         slots = RenderSlots(1)
         tally = Tally()
         self._start(self._measure(pod, ports, tally))

@@ -1,17 +1,15 @@
-"""All fakes, with what a client, a worker and the dispatcher do to them.
+"""SQLite and fakes of the other services, with what a client, a worker and the dispatcher do to them.
 
 Their clock stands still until it is turned.
 """
 
 import dataclasses
 import hashlib
-from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
-from uuid import UUID
 
 from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.memory import (
@@ -26,7 +24,7 @@ from common.domain.ids import uuid7
 from common.domain.images import image as domain
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import FailureCode, ImageStatus, Rendered
-from common.domain.jobs.job import Job, RetryPolicy, jobs_of
+from common.domain.jobs.job import Job, RetryPolicy
 from common.domain.jobs.message import JobMessage, decode
 from common.domain.jobs.report import Tally
 from common.domain.processings.processing import DEFAULT, Processing, parse
@@ -37,10 +35,11 @@ from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.uploads.store_upload import FIRST_DISPATCH
 from tests.support.caches import known
-from tests.support.fake_stores import FakeDatabase, FakeStores, Row
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeRenderer, FakeTokenVerifier
 from tests.support.job_runner import new_claimer, process_job
+from tests.support.memory_stores import MemoryStores
 from tests.support.store_image import store_image
+from tests.support.stored_rows import set_job_columns
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
 from worker.jobs.dispatch_due import DispatchPolicy
 from worker.jobs.policy import ProcessPolicy
@@ -53,33 +52,6 @@ STALE = timedelta(minutes=10)
 LEASE = timedelta(seconds=30)
 RETRY = RetryPolicy(max_attempts=2, max_outages=3, first_delay=timedelta(0))
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
-
-
-class RecordedDatabase(FakeDatabase):
-    """A fake database that remembers every version of its rows.
-
-    `history`: all that each row has been, in order.
-    """
-
-    def __init__(self, clock: Callable[[], datetime]) -> None:
-        super().__init__(clock)
-        self.history: dict[UUID, list[Job]] = defaultdict(list)
-
-    def add_rows(self, jobs, due_in):
-        super().add_rows(jobs, due_in)
-        for job in jobs:
-            self.history[job.id].append(job)
-
-    def put_version(self, row, job):
-        super().put_version(row, job)
-        self.history[job.id].append(row.job)
-
-    def update(self, row: Row, due_in: timedelta | None, **changes: Any) -> Job:
-        if row.job.rendition.status is ImageStatus.PROCESSING is changes.get("status"):
-            assert self.is_due(row), "taken from a worker whose lease runs"
-        changed = super().update(row, due_in, **changes)
-        self.history[changed.id].append(changed)
-        return changed
 
 
 def rendered(content: bytes) -> bytes:
@@ -165,7 +137,7 @@ async def submitted(
 
 
 class World:
-    """All fakes, with the actions of a client, a worker and the dispatcher.
+    """All ports, with the actions of a client, a worker and the dispatcher.
 
     `upload` is what alice sends.
     """
@@ -173,7 +145,7 @@ class World:
     def __init__(self, folder: Path) -> None:
         self.now = datetime.now(UTC)
         self.folder = folder
-        self.images = FakeStores(RecordedDatabase(lambda: self.now))
+        self.images = MemoryStores(lambda: self.now)
         self.blobs = FakeBlobStore()
         self.queue = MemoryQueue()
         self.notifier = MemoryStatusNotifier()
@@ -184,8 +156,7 @@ class World:
         self.recovery = Recovery()
         self.handover = MemorySelectionStore()
         self.ports = Ports(
-            **self.images.ports,
-            events=FakeEventLog(),
+            **self.images.ports | {"events": FakeEventLog(), "webhooks": NO_WEBHOOKS},
             blobs=self.blobs,
             queue=self.queue,
             gauge=self.queue,
@@ -196,7 +167,6 @@ class World:
             renders=MemoryRenderCalls(),
             selections=self.handover,
             tokens=FakeTokenVerifier({}),
-            webhooks=NO_WEBHOOKS,
             web=NO_WEB,
             sources=ConfiguredSources([]),
         )
@@ -264,8 +234,8 @@ class World:
         image = await self.submit()
         if status is ImageStatus.UPLOADED:
             # nobody has published it yet
-            row = self.images.rows[image.id]
-            row.job, row.due = jobs_of(image)[0], self.now + FIRST_DISPATCH
+            unpublished = {"state": "new", "version": 1, "queued_at": None, "due_at": self.now + FIRST_DISPATCH}
+            await set_job_columns(self.images, image.id, **unpublished)
         elif status is ImageStatus.PROCESSING:
             await self.images.claim(image.id, LEASE)
         elif status is ImageStatus.COMPLETED:
@@ -281,7 +251,7 @@ class World:
     async def remains(self, image: Image | Job) -> list[str]:
         """What there still is of an image."""
         found = ["row"] if image.id in {*self.images.uploads, *self.images.rows, *self.images.deletions} else []
-        found += [f"key {text}" for (_, text), key in self.images.keys.items() if key.image_id == image.id]
+        found += [f"key {text}" for (_, text), image_id in self.images.keys.items() if image_id == image.id]
         found += [f"{bucket}/{key}" for bucket, key in self.blobs.objects if key.startswith(str(image.id))]
         return found + (["cache"] if await known(self.cache, image.id) else [])
 

@@ -19,6 +19,7 @@ from common.ports.blob_store import Bucket
 from common.usecases.list_set_aside import list_set_aside
 from common.usecases.mark_store import Ownership, claim_store, mark_store
 from common.wiring import open_blobs
+from tests.support.stored_rows import take_out
 from tests.support.world import World
 from worker.upkeep.sweep import sweep
 
@@ -103,7 +104,7 @@ async def test_the_guides_policy_is_enough(minio_endpoint, root, bucket, tmp_pat
             world = World(tmp_path)
             with_bucket = replace(world.ports, blobs=blobs)
             later = await world.submit(ports=with_bucket)
-            world.images.database.forget(later.id)
+            await take_out(world.images, later.id)
             await sweep(with_bucket, timedelta(0), go_on)
             assert [file.image_id async for file in list_set_aside(blobs, "alice")] == [later.id]
 

@@ -11,9 +11,9 @@ from cli.copying import backup
 from cli.embedded.settings import locking_data_folder
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.images.hidden_files import HiddenFile
+from tests.support.audit_entries import an_entry
 from tests.support.commands import run_command
 from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
-from tests.support.fake_audit import an_entry
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from common.adapters.origins.folder import FolderOrigin
 from common.config.settings import Settings
 from tests.support.commands import run_command
 from tests.support.data_folders import LINK_KEY, DataFolder
-from tests.support.fake_stores import FakeDatabase, FakePathStore
+from tests.support.memory_stores import MemoryStores
 from tests.support.world import World
 
 
@@ -92,7 +92,7 @@ async def test_only_a_worker_does_without_a_folder(tmp_path, monkeypatch, ports,
     settings = Settings(_env_file=None, sources={"shop": {"origin": str(tmp_path / "missing")}})
     origin = FolderOrigin(tmp_path / "missing", 5, [])
     try:
-        assert (await examine_source(settings, "shop", origin, FakePathStore(FakeDatabase()))).level == level
+        assert (await examine_source(settings, "shop", origin, MemoryStores().ports["paths"])).level == level
     finally:
         await origin.close()
 
@@ -132,7 +132,7 @@ async def test_source_needs_its_extra_on_workers(tmp_path, monkeypatch, option, 
     settings = Settings(_env_file=None, sources={"shop": {"origin": str(tmp_path / folder), option: True}})
     origin = FolderOrigin(tmp_path / folder, 5, [])
     try:
-        found = await examine_source(settings, "shop", origin, FakePathStore(FakeDatabase()))
+        found = await examine_source(settings, "shop", origin, MemoryStores().ports["paths"])
     finally:
         await origin.close()
     assert found.level == level

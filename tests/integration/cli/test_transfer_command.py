@@ -27,10 +27,10 @@ from common.ports.audit_log import AuditFilter
 from common.ports.event_log import BEGINNING
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
+from tests.support.audit_entries import an_entry
 from tests.support.commands import run_command
 from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
 from tests.support.databases import opened
-from tests.support.fake_audit import an_entry
 from tests.support.released.archives import unpack
 from tests.support.released.record import RECORDS
 from tests.support.stored_rows import STATUS

@@ -8,7 +8,6 @@ import threading
 import tracemalloc
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock, patch
@@ -26,6 +25,7 @@ from gateway.server import MAX_HEAD_BYTES
 from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, Server, client, serving, uploaded
 from tests.support.polling import eventually
+from tests.support.stored_rows import set_image_columns
 
 pytestmark = pytest.mark.slow
 
@@ -175,8 +175,7 @@ async def test_a_client_that_hangs_up_in_the_middle_of_a_download_ends_the_readi
             closed.set()
 
     image_id = await uploaded(server)
-    row = server.world.images.rows[image_id]
-    server.world.images.put_upload(replace(row.job.upload, size_bytes=100 * 65536))
+    await set_image_columns(server.world.images, image_id, size_bytes=100 * 65536)
     monkeypatch.setattr(server.world.blobs, "open", open_blob)
 
     # when
@@ -212,8 +211,7 @@ async def test_a_client_that_does_not_read_its_response_is_not_waited_for(
             closed.set()
 
     image_id = await uploaded(server)
-    row = server.world.images.rows[image_id]
-    server.world.images.put_upload(replace(row.job.upload, size_bytes=1 << 40))
+    await set_image_columns(server.world.images, image_id, size_bytes=1 << 40)
     monkeypatch.setattr(server.world.blobs, "open", open_blob)
     monkeypatch.setattr(protocol, "UNREAD_SECONDS", 0.2)
 

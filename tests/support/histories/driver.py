@@ -26,7 +26,6 @@ from common.ports.event_log import BEGINNING
 from common.ports.job_store import Completion
 from common.ports.variant_store import VariantUse
 from common.usecases.finish_deletion import finish_due_deletions
-from tests.support.fake_stores import FakeDatabase, FakeStores
 from tests.support.histories import shown
 from tests.support.histories.steps import NAMES, OWNERS, TAGS
 from tests.support.image_stores import FAILURE, HOUR, age_keys
@@ -95,13 +94,11 @@ def _labels(labels):
 
 
 class Driver:
-    """Runs steps on `stores`, or else on fakes."""
+    """Runs steps on `stores`."""
 
-    def __init__(self, folder, stores=None, memory=None):
+    def __init__(self, folder, stores, memory=None):
         self.now = datetime.now(UTC)
-        self.is_fake = stores is None
-        # Like a transaction's clock, the fakes' stands still during a step.
-        self.stores = FakeStores(FakeDatabase(lambda: self.now)) if self.is_fake else stores
+        self.stores = stores
         self.memory = memory or Memory()
         self.ports = replace(World(folder).ports, **self.stores.ports)
 
@@ -117,14 +114,13 @@ class Driver:
 
     async def observations(self):
         """Returns what was seen after each step. Call it after the last one."""
-        if not self.is_fake:
-            events = []
-            steps = iter(self.memory.observations)
-            for event in await self._all_events():
-                if event.owner == MARKER:
-                    next(steps)["events"], events = sorted(events), []
-                else:
-                    events.append(shown.event(event))
+        events = []
+        steps = iter(self.memory.observations)
+        for event in await self._all_events():
+            if event.owner == MARKER:
+                next(steps)["events"], events = sorted(events), []
+            else:
+                events.append(shown.event(event))
         return self.memory.observations
 
     async def _all_events(self):
@@ -152,12 +148,11 @@ class Driver:
         }
         self.memory.images |= seen["images"]
         self.memory.jobs |= seen["jobs"]
-        if not self.is_fake:
-            seen["delays"] = {str(each.id): shown.plain(each.rendition.delay) for each in jobs}
-            times = {str(each.id): each.updated_at for each in images}
-            seen["updated"] = sorted(each for each in times if times[each] != self.memory.updated_at.get(each))
-            self.memory.updated_at = times
-            await self.ports.events.add_invalidation(MARKER, None, [])
+        seen["delays"] = {str(each.id): shown.plain(each.rendition.delay) for each in jobs}
+        times = {str(each.id): each.updated_at for each in images}
+        seen["updated"] = sorted(each for each in times if times[each] != self.memory.updated_at.get(each))
+        self.memory.updated_at = times
+        await self.ports.events.add_invalidation(MARKER, None, [])
         return seen
 
     # What a step acts on

@@ -122,9 +122,6 @@ CALLS = {
     "list_images": (5, "image of_owner status filters key limit rarely"),
     "look_up": (2, "image owner key processing flag"),
     "list_jobs": (2, "job of_owner limit rarely"),
-}
-# The fake stores can't do these.
-CALLS_OF_DATABASES = {
     "remake": (14, "image name processing priority rarely hours quota"),
     "free_rendition": (2, "image name often"),
     "repair": (3, "job flag rarely"),
@@ -132,10 +129,9 @@ CALLS_OF_DATABASES = {
 }
 
 
-def history(seed, length, *, for_fakes):
+def history(seed, length):
     """Each history favours some calls, which reaches states that an even mix rarely does."""
     random = Random(seed)
-    calls = CALLS if for_fakes else CALLS | CALLS_OF_DATABASES
-    weights = [weight * random.choice([0.3, 1, 1, 2]) for weight, _ in calls.values()]
-    names = ["upload"] * 3 + random.choices(list(calls), weights, k=length - 3)
-    return [Step(name, {each: VALUES[each](random) for each in calls[name][1].split()}) for name in names]
+    weights = [weight * random.choice([0.3, 1, 1, 2]) for weight, _ in CALLS.values()]
+    names = ["upload"] * 3 + random.choices(list(CALLS), weights, k=length - 3)
+    return [Step(name, {each: VALUES[each](random) for each in CALLS[name][1].split()}) for name in names]

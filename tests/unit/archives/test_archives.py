@@ -7,7 +7,6 @@ import struct
 import zipfile
 import zlib
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -23,6 +22,7 @@ from gateway.images.fetch_content import PART_BYTES
 from tests.support.archives import ARCHIVES, ask, files_in, url_of
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
 from tests.support.overlaps import Overlaps, let_others_run
+from tests.support.stored_rows import set_image_columns
 
 
 async def test_a_folder_downloads_without_a_token_and_its_secret_is_not_logged(world):
@@ -160,7 +160,7 @@ async def test_an_image_that_was_trashed_since_is_not_delivered(world):
 async def test_replaced_versions_are_left_out_unless_they_are_asked_for(world):
     old = await world.uploaded(name="old.jpg", tag="red")
     row = world.images.rows[old]
-    world.images.put_upload(replace(row.job.upload, former_key="a.jpg"))
+    await set_image_columns(world.images, old, former_key="a.jpg")
     await world.uploaded(name="new.jpg", tag="red", content=PICTURE + b"2")
 
     for filters, count in (

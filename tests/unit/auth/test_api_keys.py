@@ -19,9 +19,10 @@ from common.domain.ids import uuid7
 from common.domain.sources.cloudinary import API_PREFIX
 from common.errors import Unauthorized, Unavailable
 from tests.support.event_streams import stream
-from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.gateway import ALICE, running, slug
+from tests.support.memory_stores import MemoryStores
 from tests.support.operations import OPEN
+from tests.support.spies import spy_on
 from tests.support.virtual_time import in_virtual_time, now
 
 USAGE = "/api/v1/usage"
@@ -118,7 +119,7 @@ async def test_a_wrong_key_gets_the_401_of_a_wrong_token():
             "ipk_",
             right + "0",
             right[:-1],
-            world.ports.api_keys.keys["backend"].secret_hash,
+            (await world.images.all_api_keys())[0].secret_hash,
         ):
             response = await world.http.get(USAGE, headers=bearer(wrong))
 
@@ -128,7 +129,9 @@ async def test_a_wrong_key_gets_the_401_of_a_wrong_token():
 
 @in_virtual_time
 async def test_many_requests_cause_few_queries():
-    store = FakeApiKeyStore()
+    store = MemoryStores()
+    reads = spy_on(store, "all_api_keys")
+    writes = spy_on(store, "note_api_key_use")
     verifier = ApiKeyVerifier(store, None)
     right = await add_api_key(store, "a", "a", Role.USER)
     requests = []
@@ -140,8 +143,8 @@ async def test_many_requests_cause_few_queries():
     results = await asyncio.gather(*requests, return_exceptions=True)
 
     assert [type(result) for result in results] == [Principal, Unauthorized, bool] * 200
-    assert (store.reads <= 22, store.writes) == (True, 1)
-    assert store.keys["a"].last_used_on == datetime.now(UTC).date()
+    assert (reads.call_count <= 22, writes.call_count) == (True, 1)
+    assert (await store.all_api_keys())[0].last_used_on == datetime.now(UTC).date()
 
 
 @in_virtual_time
@@ -150,7 +153,8 @@ async def test_an_outage_of_the_database_is_503_and_never_401():
         known = await key(world)
         await world.http.get(USAGE, headers=known)
         unseen = await key(world, "second")
-        world.ports.api_keys.error = Unavailable("database", "connection refused")
+        reads = spy_on(world.images, "all_api_keys")
+        reads.side_effect = Unavailable("database", "connection refused")
 
         await asyncio.sleep(2)
         assert [(await world.http.get(USAGE, headers=each)).status_code for each in (known, unseen)] == [200, 503]
@@ -158,7 +162,7 @@ async def test_an_outage_of_the_database_is_503_and_never_401():
         assert [(await world.http.get(USAGE, headers=each)).status_code for each in (known, ALICE)] == [503, 200]
         assert (await world.http.get("/")).status_code == 200
 
-        world.ports.api_keys.error = None
+        reads.side_effect = None
         assert [(await world.http.get(USAGE, headers=each)).status_code for each in (known, unseen)] == [200, 200]
 
 
@@ -198,11 +202,13 @@ async def test_a_key_is_in_no_log_and_no_response():
             await world.http.get(f"/api/v1/images/{secret}", params={"access_token": secret})
 
     assert len(lines) >= 3
-    assert secret[4:] not in str([lines, [(each.text, each.headers) for each in responses], world.ports.api_keys.keys])
+    assert secret[4:] not in str(
+        [lines, [(each.text, each.headers) for each in responses], await world.images.all_api_keys()]
+    )
 
 
 async def test_without_an_issuer_a_token_gets_401():
-    verifier = ApiKeyVerifier(FakeApiKeyStore(), None)
+    verifier = ApiKeyVerifier(MemoryStores(), None)
     await verifier.check()
     with pytest.raises(Unauthorized, match="only API keys"):
         await verifier.verify("a.b.c")

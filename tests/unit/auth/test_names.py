@@ -10,17 +10,18 @@ from structlog.testing import capture_logs
 from common.domain.accounts.audit import Action
 from common.domain.accounts.names import fold_case, name_in
 from common.domain.accounts.principal import COMMAND, Principal
+from common.ports.audit_log import AuditFilter
 from common.usecases.record_action import record_image_action
 from gateway.accounts.remember_names import NameRecorder
 from tests.support.builders import image
-from tests.support.fake_audit import FakeAuditLog
+from tests.support.memory_stores import MemoryStores
 
 ANN = Principal(subject="a", name="Ann")
 
 
 @pytest.fixture
 def ports():
-    return SimpleNamespace(names=AsyncMock(), audit=FakeAuditLog())
+    return SimpleNamespace(names=AsyncMock(), audit=MemoryStores().ports["audit"])
 
 
 def test_the_first_usable_claim_is_the_name():
@@ -94,6 +95,5 @@ async def test_the_setting_stops_names_and_hashes(ports):
     await record_image_action(ports, COMMAND, Action.IMAGE_MOVE, image(key="a"), image(key="b"))
 
     ports.names.remember_name.assert_not_awaited()
-    assert [(each.filename_hash, each.key_hash, each.old_key_hash) for each in ports.audit.entries] == [
-        (None, None, None)
-    ]
+    entries = await ports.audit.list_entries(AuditFilter(), None, 9)
+    assert [(each.filename_hash, each.key_hash, each.old_key_hash) for each in entries] == [(None, None, None)]

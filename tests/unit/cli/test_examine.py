@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -18,6 +18,7 @@ from common.domain.diagnosis import Diagnosis
 from common.domain.images.rendition import ImageStatus
 from common.errors import FolderNotMigrated, Full, NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
+from tests.support.stored_rows import take_out
 from tests.support.world import World
 
 Break = Callable[[World, pytest.MonkeyPatch], None]
@@ -25,7 +26,9 @@ Break = Callable[[World, pytest.MonkeyPatch], None]
 
 @pytest.fixture
 def world(tmp_path: Path) -> World:
-    return World(tmp_path)
+    world = World(tmp_path)
+    world.images.database.clock = lambda: datetime.now(UTC)  # `doctor` compares it with the real one
+    return world
 
 
 async def found_in(world: World, seconds: float = 5) -> dict[str, Finding]:
@@ -158,7 +161,7 @@ async def test_an_unmigrated_folder_gets_its_advice_once(world: World, monkeypat
 
 @pytest.mark.parametrize(("seconds", "words"), [(5.0, "5.0 s ahead of"), (-7200.0, "7200.0 s behind")])
 async def test_clocks_that_differ(world: World, seconds: float, words: str) -> None:
-    world.let_pass(timedelta(seconds=seconds))
+    world.images.database.clock = lambda: datetime.now(UTC) + timedelta(seconds=seconds)
 
     clock = (await found_in(world))["clock"]
 
@@ -236,9 +239,7 @@ async def test_the_sample_is_small(world):
 
 
 async def test_pictures_beside_an_empty_database_get_a_warning(world):
-    await world.image_in(ImageStatus.COMPLETED)
-    world.images.rows.clear()
-    world.images.uploads.clear()
+    await take_out(world.images, (await world.image_in(ImageStatus.COMPLETED)).id)
 
     assert (await found_in(world))["pictures"].level is Grade.WARNING
 

@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 from cli.main import app
 from tests.support.commands import run_command
 from tests.support.databases import opened, sqlite_database
-from tests.support.fake_reports import a_report, ago
 from tests.support.image_stores import failed, queued
+from tests.support.reports import a_report, ago
 
 
 def test_status_shows_workers_and_failures(tmp_path):

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from gateway.follow_workers import WorkerFollower
-from tests.support.fake_reports import a_report
+from tests.support.reports import a_report
 from tests.support.world import World
 
 
@@ -13,7 +13,8 @@ from tests.support.world import World
 async def test_unfit_workers_count_only_if_none_is_fit(tmp_path, fault, processes):
     ports = World(tmp_path).ports
     counts = asyncio.Queue()
-    ports.reports.saved += [a_report(processes=2, fault=fault), a_report(processes=8, fault="is full")]
+    for report in a_report(processes=2, fault=fault), a_report(processes=8, fault="is full"):
+        await ports.reports.save_report(report)
 
     WorkerFollower(ports, counts.put_nowait).report_demand(1)
 

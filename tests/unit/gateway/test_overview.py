@@ -5,8 +5,9 @@ import asyncio
 import pytest
 
 from gateway.overview.summarize import summarize, workers_wanted
-from tests.support.fake_reports import a_report, ago, figures_of
 from tests.support.gateway import ADMIN, ALICE, running
+from tests.support.reports import a_report, ago, figures_of
+from tests.support.spies import spy_on
 
 IDLE = {a_report(): ago(2)}
 BUSY = {a_report(busy=0.9, jobs_per_second=3.5): ago(2)}
@@ -100,6 +101,7 @@ def test_no_workers_are_advised_that_would_not_help(figures, text):
 async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
     monkeypatch.setattr("gateway.overview.read_overview.CACHE_SECONDS", 3600)
     async with running() as world:
+        reads = spy_on(world.images, "figures")
         for headers, status in ((ADMIN, 200), (ALICE, 403), (ADMIN, 200)):
             responses = await asyncio.gather(*(world.http.get("/api/v1/overview", headers=headers) for _ in range(5)))
             assert {each.status_code for each in responses} == {status}
@@ -107,8 +109,8 @@ async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
         figures = {"summary", "workers", "workers_wanted", "jobs", "accounts", "failures", "minutes"}
         assert set(responses[0].json()) == {*figures, "services"}
         assert responses[0].json()["services"] == (await world.http.get("/health/ready")).json()["checks"]
-        assert world.ports.reports.reads == 1
+        assert reads.call_count == 1
 
         await world.http.post("/api/v1/retries", json={}, headers=ADMIN)
         await world.http.get("/api/v1/overview", headers=ADMIN)
-        assert world.ports.reports.reads == 2
+        assert reads.call_count == 2

@@ -1,7 +1,6 @@
 """Several pictures from one upload, as clients ask for them."""
 
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -13,6 +12,7 @@ from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import THROTTLED_FROM_FENCE
 from common.domain.processings.processing import DEFAULT
 from tests.support.gateway import ALICE, BOB, PICTURE, RESULT, World, running, slug
+from tests.support.stored_rows import set_job_columns
 
 PRESETS = {"thumb": "resize:200x200:fill|format:webp"}
 
@@ -189,13 +189,12 @@ async def test_a_retry_gets_one_message_and_does_not_use_that_of_another_image(w
 
 async def test_a_rendition_that_always_fails_is_retried_once_a_minute(world: World) -> None:
     image_id = await world.failed()
-    row = world.images.rows[image_id]
-    row.job = replace(row.job, fence=THROTTLED_FROM_FENCE)
+    await set_job_columns(world.images, image_id, fence=THROTTLED_FROM_FENCE)
 
     response = await put(world, image_id, "default", {"processing": DEFAULT})
     assert (response.status_code, response.json()["status"]) == (200, "failed")
 
-    row.job = row.job.changed(updated_at=row.job.rendition.updated_at - timedelta(minutes=2))
+    await set_job_columns(world.images, image_id, updated_at=await world.images.now() - timedelta(minutes=2))
     response = await put(world, image_id, "default", {"processing": DEFAULT})
     assert (response.status_code, response.json()["status"]) == (202, "queued")
 

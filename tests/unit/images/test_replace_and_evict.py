@@ -29,6 +29,7 @@ def world(tmp_path):
 
 
 async def submit(world, content, *, is_copy=False, idempotency_key=None, **changes):
+    world.let_pass(timedelta(milliseconds=1))  # the later upload wins a key
     copy = OriginCopy(validator="1", checked_at=world.now) if is_copy else None
     upload = job(
         key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes

@@ -1,7 +1,6 @@
 """Whose marks a processing may use, in each way that it comes in, and how a worker gets them."""
 
 import asyncio
-from dataclasses import replace
 from uuid import UUID, uuid4
 
 import pytest
@@ -17,6 +16,7 @@ from image_processor_client import LinkSigner, watermark
 from tests.support.builders import job
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug, unavailable
+from tests.support.stored_rows import put_back, set_image_columns, take_out
 from tests.support.world import World
 from worker.jobs.source_files import SourceFiles
 
@@ -62,9 +62,8 @@ async def test_every_way_in_takes_only_the_owners_marks(world):
 async def test_every_way_in_with_a_picture_counts_the_size_of_the_mark(world):
     image = await world.uploaded()
     mark = await world.uploaded()
-    row = world.images.rows[mark]
     steps = watermark(mark)
-    world.images.put_upload(replace(row.job.upload, width=16_000, height=16_000))
+    await set_image_columns(world.images, mark, width=16_000, height=16_000)
 
     responses = [*await ways_in(world, image, steps), await world.http.get(world.settings.link(image, steps))]
 
@@ -75,8 +74,7 @@ async def test_every_way_in_with_a_picture_counts_the_size_of_the_mark(world):
 async def test_the_size_of_an_svg_mark_does_not_count(world):
     image = await world.uploaded()
     mark = await world.uploaded()
-    row = world.images.rows[mark]
-    world.images.put_upload(replace(row.job.upload, width=29_700, height=21_000, content_type="image/svg+xml"))
+    await set_image_columns(world.images, mark, width=29_700, height=21_000, content_type="image/svg+xml")
 
     assert [each.status_code for each in await ways_in(world, image, watermark(mark))] == [202, 202, 201, 201, 201, 202]
 
@@ -85,7 +83,8 @@ async def test_a_preset_works_for_the_owner_of_its_mark(world):
     async with running(
         presets={"own": watermark(await world.uploaded()), "bobs": watermark(await of_bob(world))}
     ) as later:
-        later.images.uploads.update(world.images.uploads)
+        for mark in world.images.uploads:
+            await put_back(later.images, await take_out(world.images, mark))
         assert (await later.upload(rendition="own")).status_code == 202
         assert slug(await later.upload(rendition="bobs")) == (422, "invalid-processing")
 
@@ -140,7 +139,7 @@ async def test_a_waiting_job_fails_if_its_watermark_is_gone(tmp_path, lost):
     mark = await world.submit()
     image = await world.submit(world.upload_of(b"photo", processing=parse(watermark(mark.id))))
     if lost == "row":
-        world.images.database.forget(mark.id)
+        await take_out(world.images, mark.id)
     else:
         await world.blobs.delete(Bucket.RAW, mark.raw_key)
 

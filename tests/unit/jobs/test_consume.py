@@ -17,8 +17,8 @@ from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
-from tests.support.fake_stores import FakeStores
 from tests.support.job_runner import consume_with, new_claimer
+from tests.support.memory_stores import MemoryStores
 from tests.support.virtual_time import in_virtual_time, now
 from worker import consume as consume_module
 
@@ -103,7 +103,7 @@ async def test_a_quarantined_job_never_runs_beside_another() -> None:
 
     async def handle(given: JobMessage) -> None:
         number = [each.job_id for each in jobs].index(given.job_id)
-        async with claimer.claiming(FakeStores(), given, timedelta(seconds=1)):
+        async with claimer.claiming(MemoryStores(), given, timedelta(seconds=1)):
             steps.append(("begins", number))
             for _ in range(10):
                 await asyncio.sleep(0)

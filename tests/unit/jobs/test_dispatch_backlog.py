@@ -16,6 +16,7 @@ from common.domain.jobs.report import Tally
 from common.errors import Unavailable
 from tests.support.builders import cause
 from tests.support.job_runner import process_job
+from tests.support.stored_rows import forget_messages
 from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
 from worker.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, refill_queues
 from worker.jobs.policy import ProcessPolicy
@@ -50,15 +51,14 @@ def lose(world: World, priority: Priority) -> None:
         world.queue._waiting.put(message.priority, message)
 
 
-def make_retries_due(world: World) -> None:
-    for row in world.images.rows.values():
-        row.queued_at = None
+async def make_retries_due(world: World) -> None:
+    await forget_messages(world.images)
     world.let_pass(STALE)
 
 
 async def test_a_backlog_is_neither_sent_again_nor_rewritten(world: World) -> None:
     await submitted(world, MANY)
-    before = [replace(row) for row in world.images.rows.values()]
+    before = list(world.images.rows.values())
 
     assert [(await dispatched(world))["high"] for _ in range(12)] == [MANY] * 12
     assert list(world.images.rows.values()) == before
@@ -143,7 +143,7 @@ async def test_a_due_image_does_not_wait_for_all_that_is_due_of_another_owner(wo
     await submitted(world, 4 * BATCH)
     late = await world.submit(world.upload_of(b"good"), principal=BOB)
     lose(world, Priority.HIGH)
-    make_retries_due(world)
+    await make_retries_due(world)
 
     await dispatched(world)
 
@@ -250,7 +250,7 @@ async def test_what_a_full_queue_refuses_is_not_claimed_for_anothers_message(
 
 async def test_a_worker_that_stops_leaves_the_next_batches_to_others(world):
     await submitted(world, MANY)
-    make_retries_due(world)
+    await make_retries_due(world)
 
     await dispatch_due(world.ports, Tally(), DISPATCH, is_stopping=lambda: True)
 

@@ -17,9 +17,10 @@ from common.domain.jobs.forecast import needs_job
 from common.domain.jobs.message import JobMessage
 from common.domain.jobs.turn_cost import estimated_seconds
 from tests.support.builders import image
-from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR
 from tests.support.job_runner import new_claimer
+from tests.support.memory_stores import MemoryStores
+from tests.support.stored_rows import take_out
 from tests.support.virtual_time import in_virtual_time
 
 QUICK = {"width": 640, "height": 480}
@@ -32,7 +33,7 @@ class Worker:
     """A picture takes as long as estimated, or as `seconds` says for its owner."""
 
     def __init__(self, processes, seconds):
-        self.images = FakeStores()
+        self.images = MemoryStores()
         self.claimer = new_claimer(processes)
         self.spent = Counter()
         self.at_once = 0
@@ -69,7 +70,7 @@ class Worker:
             self.at_once -= 1
         self.claimer.held.end_rendering(claim)
         self.spent[job.owner] += seconds
-        self.images.database.forget(job.id)
+        await take_out(self.images, job.id)
         self._done.pop(job.id).set()
 
 

@@ -32,6 +32,7 @@ from tests.support.builders import failed_image, rendition_of
 from tests.support.caches import known
 from tests.support.job_runner import process_job
 from tests.support.spans import recorded
+from tests.support.stored_rows import forget_messages, set_image_columns
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 from worker.jobs import claimed_image, end_attempt
@@ -201,8 +202,7 @@ async def test_a_links_rendition_is_not_cached_but_wakes_waiters(world: World, m
 
 async def test_an_animation_is_not_shared_and_neither_is_a_picture_with_one_rendition(world: World) -> None:
     animation = await submitted_several(world)
-    for row in world.images.rows.values():
-        world.images.put_upload(dataclasses.replace(row.job.upload, frames=2))
+    await set_image_columns(world.images, animation.id, frames=2)
 
     await world.process(animation)
     await world.process_it()
@@ -748,8 +748,7 @@ async def test_a_queue_that_takes_nothing_holds_up_no_other(world: World, monkey
             raise Unavailable("queue", "full")
 
     monkeypatch.setattr(world.queue, "publish", full)
-    for row in world.images.rows.values():
-        row.queued_at = None
+    await forget_messages(world.images)
     await world.images.make_all_due()
 
     # when

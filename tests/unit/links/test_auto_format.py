@@ -11,6 +11,7 @@ from common.formats.photo_detection import is_opaque_and_lossy
 from tests.support.gateway import ALICE, running
 from tests.support.links import CHROME, SMALL, made, signed
 from tests.support.pictures import linear_profile, photo
+from tests.support.stored_rows import set_job_columns
 from worker.imaging.decoding import libavif  # noqa: F401 - lets Pillow read and save AVIF
 
 
@@ -88,8 +89,7 @@ async def test_jpeg_xl_is_chosen_only_if_it_is_turned_on(is_on, shown):
 )
 async def test_a_link_keeps_what_an_earlier_release_made(world, kind, stored, is_legacy, accept, shown):
     image_id = await world.completed(content=file(kind), processing=stored)
-    row = world.images.rows[image_id]
-    row.job = row.job.changed(is_legacy=is_legacy)
+    await set_job_columns(world.images, image_id, is_legacy=is_legacy)
     before = await world.http.get(signed(image_id, stored))
     path = signed(image_id, "quality:80|format:auto")
 

@@ -8,6 +8,7 @@ from common.errors import PictureRefused
 from common.ports.blob_store import Bucket
 from tests.support.gateway import ALICE
 from tests.support.sources import OLD, TellingRenderer, shop
+from tests.support.stored_rows import set_job_columns
 
 
 async def link_to(world, image_id, processing):
@@ -58,4 +59,4 @@ async def test_visitors_get_few_retries(monkeypatch, code, at_first, later):
         for expected in (at_first, later):
             assert ({await visit(world, link) for _ in range(8)}, len(renders)) == ({409}, expected)
             row = row_of_link(world)
-            row.job = row.job.changed(updated_at=row.job.rendition.updated_at - REPAIR_EVERY)
+            await set_job_columns(world.images, row.job.id, updated_at=row.job.rendition.updated_at - REPAIR_EVERY)

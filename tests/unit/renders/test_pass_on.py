@@ -3,6 +3,7 @@
 import sys
 from datetime import timedelta
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -15,7 +16,7 @@ from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater,
 from common.formats import Format
 from common.ports.render_calls import RenderRequest
 from common.ports.renderer import FACE_MODELS
-from tests.support.fake_reports import a_report
+from tests.support.reports import a_report
 from tests.support.world import DISPATCH, World
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.jxl import codec
@@ -37,7 +38,8 @@ def world(tmp_path):
 
 
 async def is_passed_on(world, error, tried_by="", **peer):
-    world.renderer.error, world.ports.reports.saved = error, [a_report(**peer)]
+    world.renderer.error = error
+    world.images.live_reports = AsyncMock(return_value=[a_report(**peer)])
     request = RenderRequest(
         account=Account("ann"), original=b"pixels", processing="resize:9", large_key="", tried_by=tried_by
     )
@@ -50,7 +52,8 @@ async def is_passed_on(world, error, tried_by="", **peer):
 
 @pytest.mark.parametrize(("last_error", "status"), [(None, "completed"), (NO_FONT, "failed")])
 async def test_a_job_fails_only_when_every_kind_of_worker_has_tried(world, last_error, status):
-    world.ports.reports.saved += [a_report(abilities=f"fonts ({each})", fault="is full") for each in "abbc"]
+    for fonts in "abbc":
+        await world.images.save_report(a_report(abilities=f"fonts ({fonts})", fault="is full"))
     image = await world.submit()
     world.renderer.error = NO_FONT
     for fonts in "aabab":
@@ -67,7 +70,7 @@ async def test_a_job_fails_only_when_every_kind_of_worker_has_tried(world, last_
 
 @pytest.mark.parametrize(("fault", "last_status"), [("is full", "failed"), (None, "queued")])
 async def test_a_job_waits_15_minutes_for_an_unfit_workers_fonts(world, fault, last_status):
-    world.ports.reports.saved.append(a_report(abilities="fonts (one more)", fault=fault))
+    world.images.live_reports = AsyncMock(return_value=[a_report(abilities="fonts (one more)", fault=fault)])
     image = await world.submit()
     statuses = []
     # The outage's hour doesn't count.

@@ -1,7 +1,6 @@
 """A picture goes when its origin stops showing it, but not when the origin refuses everything for a while."""
 
 from contextlib import contextmanager
-from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
 
@@ -14,6 +13,7 @@ from common.ports.blob_store import Bucket
 from gateway.state import Gateway
 from tests.support.gateway import ALICE
 from tests.support.sources import CAT, LABELS, NEW, OLD, flush, images, label, labels, made, shop, shown, status
+from tests.support.stored_rows import age_copies
 
 DOG = "/s/shop/dog.jpg?w=32"
 OLD_CAT = made(OLD, "resize:32|quality:80")
@@ -35,9 +35,7 @@ def refusing(world, *paths, kind="403"):
 async def restart(world, hours=0):
     """Starts a gateway that remembers nothing, when the origin's last responses are older by `hours`."""
     await flush(world)
-    for image_id, stored in world.images.uploads.items():
-        if copy := stored.upload.copy:
-            world.images.database.set_copy(image_id, replace(copy, checked_at=copy.checked_at - timedelta(hours=hours)))
+    await age_copies(world.images, timedelta(hours=hours))
     world.app.state.gateway = Gateway(world.settings, world.ports)
 
 

@@ -18,7 +18,7 @@ from tests.support.sources import CAT, LABELS, OLD, flush, images, label, labels
 
 
 def uploads(world):
-    return world.images.uploads_of(None)
+    return list(world.images.uploads.values())
 
 
 def originals(world):

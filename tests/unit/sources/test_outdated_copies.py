@@ -1,7 +1,6 @@
 """An old picture doesn't stay without end when its file has become unusable, or its folder empty."""
 
 import time
-from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
 
@@ -11,6 +10,7 @@ from common.adapters.origins.folder import FolderOrigin
 from gateway.state import Gateway
 from tests.support.pictures import photo_jpeg
 from tests.support.sources import DAMAGED, LABELS, NEW, OLD, flush, label, labels, made, shop, shown, status
+from tests.support.stored_rows import age_copies
 
 OLD_CAT = made(OLD, "resize:32|quality:80")
 NEW_CAT = made(NEW, "resize:32|quality:80")
@@ -20,9 +20,7 @@ DOG = "/s/shop/dog.jpg?w=32"
 async def restart(world, hours=0):
     """Starts a gateway that remembers nothing, when the origin's last responses are older by `hours`."""
     await flush(world)
-    for image_id, stored in world.images.uploads.items():
-        if copy := stored.upload.copy:
-            world.images.database.set_copy(image_id, replace(copy, checked_at=copy.checked_at - timedelta(hours=hours)))
+    await age_copies(world.images, timedelta(hours=hours))
     world.app.state.gateway = Gateway(world.settings, world.ports)
 
 

@@ -91,13 +91,13 @@ async def linked_size(world, width):
     """Makes a size as a link does, and returns its row."""
     upload = await world.images.by_key("alice", "shop/cat.jpg")
     new = further_rendition(upload, parse(f"resize:{width}|quality:80"), POLICY, Priority.HIGH, AskedBy.LINK)
-    row = world.images.rows[(await add_rendition(world.ports, new, None, POLICY)).id]
+    added = await add_rendition(world.ports, new, None, POLICY)
 
     async def is_made():
-        return row.job.is_finished
+        return world.images.rows[added.id].due is None
 
     await eventually(is_made, "the linked size")
-    return row
+    return world.images.rows[added.id]
 
 
 async def test_many_first_requests_cause_one_render_and_no_row_or_message():

@@ -1,7 +1,6 @@
 """A ticket refuses pictures below its `min_width` and `min_height`."""
 
 import json
-from dataclasses import replace
 from io import BytesIO
 from unittest.mock import AsyncMock
 
@@ -10,6 +9,7 @@ from PIL import ExifTags, Image
 
 from common.ports.renderer import Measured
 from tests.support.gateway import ALICE, slug
+from tests.support.stored_rows import set_ticket_columns
 from tests.support.tickets import TICKETS, send, ticket
 
 TOO_SMALL = (422, "validation")
@@ -60,7 +60,7 @@ async def test_a_smaller_file_that_a_worker_measures_uses_no_upload(world, monke
 async def test_a_ticket_of_an_earlier_release_has_no_minimum(world):
     url = await ticket(world)
     terms = json.dumps({"renditions": {"default": "resize:8"}, "priority": "normal", "key": None})
-    world.images.tickets = {key: replace(each, terms=terms) for key, each in world.images.tickets.items()}
+    await set_ticket_columns(world.images, terms=terms)
 
     assert (await send(world, url, jpeg(1, 1))).status_code == 202
 

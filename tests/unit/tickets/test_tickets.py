@@ -14,6 +14,7 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.resources import ImageResource, ImageResult, RenditionResource
 from gateway.tickets.routes.tickets import _public
 from tests.support.gateway import ALICE, PICTURE, running, slug, unavailable
+from tests.support.stored_rows import set_ticket_columns
 from tests.support.tickets import TICKETS, send, ticket
 
 
@@ -82,9 +83,7 @@ async def test_a_ticket_allows_nothing_else_and_ends(world):
     assert slug(await world.http.delete(own)) == (405, "method-not-allowed")
     assert slug(await world.http.put(f"{url}/file", content=PICTURE)) == (403, "invalid-ticket")
     assert slug(await send(world, url[:-1])) == (403, "invalid-ticket")
-    world.images.tickets = {
-        key: replace(each, expires_at=datetime.now(UTC)) for key, each in world.images.tickets.items()
-    }
+    await set_ticket_columns(world.images, expires_at=datetime.now(UTC))
     assert slug(await send(world, url)) == slug(await world.http.get(own)) == (410, "ticket-expired")
 
 

@@ -21,7 +21,8 @@ from common.domain.jobs.message import JobMessage
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.render_calls import MeasureRequest
 from gateway.state import Gateway
-from tests.support.fake_reports import a_report
+from tests.support.reports import a_report
+from tests.support.stored_rows import set_job_columns
 from tests.support.world import STALE, World
 from worker.upkeep.measure_backlog import measure
 
@@ -69,9 +70,10 @@ async def test_waiting_render_calls_count_in_the_backlog_but_hide_no_surplus(wor
 
 async def test_waiting_calls_want_workers_and_go_into_the_report(world):
     ports = replace(world.ports, renders=MemoryRenderCalls())
-    await ports.reports.save_report(a_report(processes=1, busy=0.7, load=0.7, renders_per_second=0.7))
+    report = a_report(processes=1, busy=0.7, load=0.7, renders_per_second=0.7)
     began = world.now
-    for calls, wanted, since in ((61, 2, began), (121, 3, began), (1, 1, None)):
+    for number, (calls, wanted, since) in enumerate(((61, 2, began), (121, 3, began), (1, 1, None))):
+        await ports.reports.save_report(replace(report, number=number))
         ports.renders.report_queued(calls)
         await measure(ports, world.tally)
         assert (value("workers_wanted"), world.tally.calls, world.tally.calls_since) == (wanted, calls - 1, since)
@@ -207,8 +209,7 @@ async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
     image = await world.submit()
 
     async def taken_over() -> None:
-        row = world.images.rows[image.id]
-        row.due = world.now
+        await set_job_columns(world.images, image.id, due_at=world.now)
         await world.images.claim(image.id, timedelta(hours=1))
 
         async def is_counted() -> bool:

@@ -8,6 +8,7 @@ import pytest
 
 from common.config.settings import load
 from tests.support.sources import CAT, shop, shown
+from tests.support.spies import first_arguments, spy_on
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import World
 from worker.app import run_worker
@@ -23,11 +24,12 @@ async def work_for(world, seconds):
 async def test_reports_follow_a_render_and_end_with_the_stop(tmp_path):
     world = World(tmp_path)
     world.renderer.meanwhile = lambda: asyncio.sleep(12)
+    saving = spy_on(world.images, "save_report")
     await world.submit()
 
     await work_for(world, 27)
 
-    reports = world.ports.reports.saved
+    reports = first_arguments(saving)
     assert [each.busy for each in reports] == [0, 0.5, 0.5, 0.35, 0.1, 0, 0]
     assert [each.completed for each in reports] == [0, 0, 0, 1, 1, 1, 1]
     assert [each.has_stopped for each in reports] == [False] * 6 + [True]
@@ -67,6 +69,7 @@ async def test_a_worker_reports_its_jobs_until_they_end(tmp_path):
     world = World(tmp_path)
     stop = asyncio.Event()
     world.renderer.meanwhile = lambda: asyncio.sleep(8)
+    saving = spy_on(world.images, "save_report")
     image = await world.submit(replace(world.upload, further=("flip",)))
     working = asyncio.create_task(
         run_worker(load(worker_processes=1), world.ports, world.renderer, stop, with_health=False)
@@ -75,6 +78,6 @@ async def test_a_worker_reports_its_jobs_until_they_end(tmp_path):
     stop.set()
     await working
 
-    reports = world.ports.reports.saved
+    reports = first_arguments(saving)
     assert sorted(reports[1].claims.split()) == sorted(f"{each.id}/1" for each in image.renditions)
     assert reports[-1].claims == ""

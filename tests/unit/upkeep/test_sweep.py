@@ -29,6 +29,7 @@ from common.usecases.mark_store import is_marker
 from gateway.images.delete_image import delete_image
 from tests.support.disturbed import Disturbed, Failing
 from tests.support.overlaps import Overlaps
+from tests.support.stored_rows import put_back, set_image_columns, set_job_columns, take_out
 from tests.support.world import ALICE, World
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores, sweep_if_due
 from worker.upkeep.expire_images import expire_images
@@ -184,10 +185,10 @@ async def test_objects_of_others_are_left(world: World) -> None:
 
 async def test_an_upload_whose_row_comes_during_the_grace_keeps_its_object(world: World) -> None:
     image = await world.submit()
-    forgotten = world.images.database.forget(image.id)
+    forgotten = await take_out(world.images, image.id)
 
     async def commit() -> None:
-        world.images.put_back(*forgotten)
+        await put_back(world.images, forgotten)
 
     found = await swept(world, meanwhile=commit)
 
@@ -364,7 +365,8 @@ async def test_images_are_deleted_when_they_were_kept_for_long_enough(world: Wor
     old = await world.image_in(ImageStatus.COMPLETED)
     unfinished = await world.image_in(ImageStatus.QUEUED)
     for row in (old, unfinished):
-        world.images.rows[row.id].job = dataclasses.replace(row, created_at=row.created_at - timedelta(days=31))
+        await set_image_columns(world.images, row.id, created_at=row.created_at - timedelta(days=31))
+        await set_job_columns(world.images, row.id, created_at=row.created_at - timedelta(days=31))
     await world.cache.put(image_of([old]))
     young = await world.image_in(ImageStatus.FAILED)
 
@@ -574,10 +576,10 @@ async def test_a_variant_that_is_recorded_during_the_grace_stays(world):
 async def test_a_variant_keeps_its_record_if_its_image_appears_during_the_grace(world):
     image = await world.image_in(ImageStatus.COMPLETED)
     variant = await variant_of(world, image.id, 1)
-    forgotten = world.images.database.forget(image.id)
+    forgotten = await take_out(world.images, image.id)
 
     async def commit():
-        world.images.put_back(*forgotten)
+        await put_back(world.images, forgotten)
 
     found = await swept(world, meanwhile=commit, however_many=True)
 

@@ -13,7 +13,8 @@ from prometheus_client import REGISTRY
 from common.config.settings import Settings, load
 from common.domain.images.rendition import ImageStatus
 from common.errors import Unavailable
-from tests.support.fake_reports import a_report
+from tests.support.reports import a_report
+from tests.support.spies import spy_on
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import World
 from worker.app import run_worker
@@ -85,14 +86,16 @@ FAULTS = {
 
 @asynccontextmanager
 async def working(world, *peers):
+    """Runs a worker, and yields a function that returns its last report."""
     for peer in peers:
         await world.ports.reports.save_report(peer)
+    saving = spy_on(world.images, "save_report")
     stop = asyncio.Event()
     task = asyncio.create_task(
         run_worker(load(worker_processes=1), world.ports, world.renderer, stop, with_health=False)
     )
     try:
-        yield
+        yield lambda: saving.call_args.args[0]
     finally:
         stop.set()
         await task
@@ -110,12 +113,12 @@ async def attempts_at(world, count, seconds):
 async def test_an_unfit_worker_leaves_jobs_to_a_fit_one_until_it_recovers(tmp_path, fault):
     world = World(tmp_path)
     (phrase, cause) = FAULTS[fault]
-    async with working(world, a_report()):
+    async with working(world, a_report()) as last_report:
         for _ in range(5):  # more often than it may hold messages
             with cause(world):
                 await asyncio.sleep(6 if world.renderer.calls else 0)
                 assert (await attempts_at(world, 4, 8), await world.waiting()) == (0, 4)
-                report = world.ports.reports.saved[-1]
+                report = last_report()
                 assert (report.fault, report.reaches_store) == (phrase, fault != "password")
                 assert REGISTRY.get_sample_value("image_processor_worker_unfit") == 1
             await asyncio.sleep(2)
@@ -132,6 +135,7 @@ async def test_a_worker_that_defers_to_peers_sends_messages_for_due_jobs(tmp_pat
             await world.image_in(ImageStatus.UPLOADED)
             before = await world.waiting()
             world.let_pass(timedelta(minutes=1))
+            await world.images.save_report(a_report())
             await asyncio.sleep(3)
             assert await world.waiting() == before + 1
 
@@ -144,9 +148,9 @@ async def test_without_a_fit_peer_jobs_that_succeed_run_at_full_speed(tmp_path, 
     (phrase, cause) = FAULTS[fault]
     unfit = [a_report(fault=phrase), a_report(reaches_store=False), a_report(has_stopped=True)]
     with cause(world), patch.object(Settings, "is_one_process", property(lambda _: is_one_process)):
-        async with working(world, *([a_report()] if is_one_process else unfit)):
+        async with working(world, *([a_report()] if is_one_process else unfit)) as last_report:
             await asyncio.sleep(7)
-            assert world.ports.reports.saved[-1].fault == phrase
+            assert last_report().fault == phrase
             assert await attempts_at(world, 20, 0.5) == 20
 
 
@@ -156,14 +160,14 @@ async def test_refused_writes_slow_a_lone_worker_and_jobs_resume_only_after_them
     world = World(tmp_path)
     for _ in range(100):
         await world.submit()
-    async with working(world):
+    async with working(world) as last_report:
         with patch.object(world.blobs, "put", side_effect=REFUSED):
             await asyncio.sleep(2)
             before = world.renderer.calls
             resume.await_count = 0
             await asyncio.sleep(10)
             assert 5 <= world.renderer.calls - before <= 22  # two a second: it claims one while it stores another
-            assert (world.ports.reports.saved[-1].fault, resume.await_count) == ("can't write to the object store", 0)
+            assert (last_report().fault, resume.await_count) == ("can't write to the object store", 0)
         await asyncio.sleep(7)
         assert resume.await_count
         assert b"probe" not in world.blobs.objects.values()

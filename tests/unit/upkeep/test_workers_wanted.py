@@ -3,7 +3,7 @@
 import pytest
 
 from common.domain.jobs.scaling import estimate_need
-from tests.support.fake_reports import a_report
+from tests.support.reports import a_report
 from tests.support.simulated_autoscaler import MIN_REPLICAS, Cluster
 from tests.support.virtual_time import run
 

@@ -10,7 +10,8 @@ from cli.server.doctor.finding import Grade
 from common.config.settings import Settings
 from common.domain.images.change import Change
 from common.domain.images.rendition import ImageStatus
-from tests.support.fake_audit import an_entry
+from common.ports.audit_log import AuditFilter
+from tests.support.audit_entries import an_entry
 from tests.support.world import World
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
@@ -37,8 +38,9 @@ async def test_a_gap_pauses_deletions_once(tmp_path, paused_days, deleting_day):
         with patch("worker.upkeep.do_chores.log") as log:
             await do_chores(world.ports, POLICY)
         kept = [each for each in images if await world.images.get(each.id)]
+        kept += await world.ports.audit.list_entries(AuditFilter(), None, 9)
         return (
-            len(kept + world.ports.audit.entries),
+            len(kept),
             log.warning.called,
             (await examine_retention(world.ports.upkeep)).level,
         )

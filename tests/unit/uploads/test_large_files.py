@@ -3,7 +3,6 @@
 import random
 import struct
 import tracemalloc
-from dataclasses import replace
 
 import pytest
 
@@ -12,6 +11,7 @@ from common.formats.check_upload import WINDOW_BYTES, FileWindow, inspect
 from common.formats.png import SIGNATURE, chunk_of
 from tests.support.gateway import PICTURE, running, slug
 from tests.support.replacements import announce, directly
+from tests.support.stored_rows import set_ticket_columns
 from tests.support.tickets import send, ticket
 
 LARGE = PICTURE.ljust(8192, b"\0")
@@ -44,8 +44,7 @@ async def test_a_direct_upload_names_the_form_if_that_takes_the_file():
 
 async def test_a_ticket_takes_the_larger_limit_unless_it_has_its_own(world):
     earlier = await ticket(world)
-    (stored,) = world.images.tickets.values()
-    world.images.tickets[stored.id] = replace(stored, max_bytes=4096)
+    await set_ticket_columns(world.images, max_bytes=4096)
 
     assert (await send(world, await ticket(world), LARGE)).status_code == 202
     for response in (

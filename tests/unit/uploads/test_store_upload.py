@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from sqlalchemy.exc import IntegrityError
 
 from common.domain.images.image import Priority
 from common.domain.images.rendition import ImageStatus
@@ -109,7 +110,7 @@ async def test_a_commit_that_comes_too_late_leaves_nothing(world: World, monkeyp
         await world.submit()
 
     # when it carries it out at last
-    with pytest.raises(AssertionError, match="twice"):
+    with pytest.raises(IntegrityError):
         await add(*late[0])
 
     # then nobody ever sees it

@@ -214,17 +214,21 @@ class Database:
             return []
         return await asyncio.to_thread(remove_copies, Path(str(self._engine.url.database)), before)
 
+    def now(self) -> datetime:
+        """Returns the time by this process's clock, which is also SQLite's."""
+        return datetime.now(UTC)
+
     def after(self, duration: timedelta) -> ColumnElement[datetime]:
         """Returns the time that is `duration` from now, for use in a statement."""
         if self.is_postgres:
             return func.now() + literal(duration)
-        return literal(datetime.now(UTC) + duration, UtcDateTime())
+        return literal(self.now() + duration, UtcDateTime())
 
     def current_time(self) -> ColumnElement[datetime]:
         """Returns the time when the statement is executed."""
         if self.is_postgres:
             return func.now()
-        return _CurrentTime(None, type_=UtcDateTime(), callable_=_now)
+        return _CurrentTime(None, type_=UtcDateTime(), callable_=self.now)
 
     def due(self) -> ColumnElement[datetime]:
         """Returns the execution time plus a parameter, for a statement that is made once.
@@ -236,14 +240,10 @@ class Database:
         return bindparam("due_in", type_=UtcDateTime())
 
     def due_in(self, duration: timedelta) -> timedelta | datetime:
-        return duration if self.is_postgres else datetime.now(UTC) + duration
+        return duration if self.is_postgres else self.now() + duration
 
 
 async def _refresh_schema(connection: AsyncConnection) -> None:
     # Through SQLAlchemy, it would begin a transaction and take several hops to the connection's thread.
     driver: Any = (await connection.get_raw_connection()).driver_connection
     await driver.execute_fetchall(REFRESH_SCHEMA)
-
-
-def _now() -> datetime:
-    return datetime.now(UTC)

@@ -102,7 +102,7 @@ def _sqlite(path: str, pool_size: int, time_limit_seconds: float) -> AsyncEngine
     def make_folder(*_: Any) -> None:
         Path(path).parent.mkdir(parents=True, exist_ok=True)
 
-    event.listen(engine.sync_engine, "connect", lambda connection, _record: _configure(connection))
+    event.listen(engine.sync_engine, "connect", lambda connection, _record: configure_sqlite(connection))
     return engine
 
 
@@ -111,14 +111,14 @@ def connect_sqlite(path: str, time_limit_seconds: float) -> sqlite3.Connection:
     Path(path).parent.mkdir(parents=True, exist_ok=True)
     connection = sqlite3.connect(path, timeout=time_limit_seconds, isolation_level=None)
     try:
-        _configure(connection)
+        configure_sqlite(connection)
     except BaseException:
         connection.close()
         raise
     return connection
 
 
-def _configure(connection: Any) -> None:
+def configure_sqlite(connection: Any) -> None:
     # SQLite's own `upper` only knows the letters of ASCII.
     connection.create_function("compared_name", 1, compared_name, deterministic=True)
     connection.create_function("searched_form", 1, searched_form, deterministic=True)

@@ -47,6 +47,21 @@ class SqliteExecutor:
         await self._writes.close()
 
 
+def follow_script(connection: sqlite3.Connection, steps: Steps[T]) -> T:
+    """Executes a script's steps on the connection, and returns their result."""
+    try:
+        statement, parameters = next(steps)
+        while True:
+            rows: list[Row] = []
+            for each in parameters if isinstance(parameters, list) else [parameters]:
+                form = statement.form(each)
+                rows += map(form.row, connection.execute(*form.bound(each)).fetchall())
+            statement, parameters = steps.send(rows)
+    except StopIteration as end:
+        result: T = end.value
+    return result
+
+
 @dataclass(slots=True)
 class _Call:
     """The thread sets `result` or `error`, and only reads `future`."""
@@ -87,19 +102,8 @@ class _Reader:
 
     def _follow(self, call: _Call) -> None:
         """Runs the call's script."""
-        if call.future.cancelled():
-            return
-        steps = call.script()
-        try:
-            statement, parameters = next(steps)
-            while True:
-                rows: list[Row] = []
-                for each in parameters if isinstance(parameters, list) else [parameters]:
-                    form = statement.form(each)
-                    rows += map(form.row, self.connection.execute(*form.bound(each)).fetchall())
-                statement, parameters = steps.send(rows)
-        except StopIteration as end:
-            call.result = end.value
+        if not call.future.cancelled():
+            call.result = follow_script(self.connection, call.script())
 
 
 class _Writer(_Reader):

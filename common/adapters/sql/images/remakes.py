@@ -4,7 +4,7 @@ See common/ports/remake_store.py.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
@@ -84,7 +84,7 @@ class SqlRemakeStore:
             if not image_rows:
                 return None
             rendition_rows = yield self._locking_renditions, {"of_image": image_id}
-            edit = to_edit(image_rows[0], rendition_rows, datetime.now(UTC))
+            edit = to_edit(image_rows[0], rendition_rows, self._db.now())
             try:
                 decide(edit)
                 if quota is not None and edit.more_bytes > 0:

@@ -1,7 +1,4 @@
-"""A store that collects reports, and has the figures of an empty database.
-
-tests/contract/test_reports.py tests the real one.
-"""
+"""Builds workers' reports, and the figures of the overview."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -33,25 +30,3 @@ def figures_of(reports=(), waiting=0, waited=0, delayed=0, **more):
     jobs = JobCounts(waiting=waiting, running=0, delayed=delayed, failed=0, oldest_wait_seconds=waited)
     minutes = [Minute(at=ago(60 * n), completed=0, failed=0, variants=0, waiting=0) for n in reversed(range(60))]
     return Figures(now=NOW, reports=dict(reports), jobs=jobs, failures=[], minutes=minutes, **more)
-
-
-class FakeReportStore:
-    def __init__(self):
-        self.saved = []
-        self.reads = 0
-
-    async def save_report(self, report):
-        self.saved.append(report)
-
-    async def live_reports(self, within):
-        return [each for each in {each.id: each for each in self.saved}.values() if not each.has_stopped]
-
-    async def forget_reports(self):
-        pass
-
-    async def list_jobs(self, state, owner, start, limit):
-        return {}
-
-    async def figures(self):
-        self.reads += 1
-        return figures_of()
