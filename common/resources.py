@@ -11,6 +11,7 @@ from uuid import UUID
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
 from common.domain.images.image import Image, Priority, Retention
+from common.domain.images.key_state import key_fields
 from common.domain.images.rendition import Delay, FailureCode, ImageStatus, Rendition
 from common.domain.steps import Hidden
 from common.domain.visibility.hiding import image_hides, in_order, rendition_hides
@@ -175,7 +176,7 @@ the first
     @classmethod
     def of(cls, image: Image, addresses_of: AddressesOf, retention: Retention) -> Self:
         renditions = {name: RenditionResource.of(each, name, addresses_of) for name, each in image.named().items()}
-        values = {name: getattr(image, name) for name in _FROM_IMAGE}
+        values = {name: getattr(image, name) for name in _FROM_IMAGE} | key_fields(image.key_state)
         values |= {"renditions": renditions, "rendition": next(iter(renditions)) if image.first else None}
         values |= {"purge_at": retention.purge_at(image), "frames": image.known_frames}
         resource = cls.model_validate(values, from_attributes=True)

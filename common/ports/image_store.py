@@ -72,6 +72,7 @@ class ImageStore(Protocol):
         max_stored_bytes: int | None = None,
         ticket_id: UUID | None = None,
         *,
+        asks_to_replace: bool = False,
         has_default_steps: bool = False,
     ) -> AddedImage:
         """Stores a new image as `uploaded`, with a job for each rendition, and returns it.
@@ -94,11 +95,10 @@ class ImageStore(Protocol):
         key a copy has becomes a replacement, and counts as the holder for later uploads that don't ask to replace. It
         takes the key and the labels at once only if a worker has decoded the same bytes.
 
-        An image with a `key` that `asks_to_replace` may replace the holder, but a copy never replaces an upload. If the
-        holder differs, the image is stored and returned as a *replacement*: without `key`, with `wanted_key`,
-        and with the holder's id as `replaces`. Without renditions it then has a check, and gets the key in
-        `JobStore.complete`. If the holder doesn't differ, it gets the image's labels. If the key is free, the image is
-        stored without `replaces`.
+        With `asks_to_replace`, an image may replace its key's holder, but a copy never replaces an upload. If the
+        holder differs, the image is stored and returned as a *replacement*: it `Awaits` the key, and has the holder's
+        id as `replaces`. Without renditions it then has a check, and gets the key in `JobStore.complete`. If the holder
+        doesn't differ, it gets the image's labels. If the key is free, the image is stored without `replaces`.
         Raises KeyTaken if a replacement would drop a redact step of the same file. A waiting replacement with that file
         counts as the holder if it has a redact step, or if the holder has the file too.
         """
@@ -136,12 +136,12 @@ class ImageStore(Protocol):
         Concurrent changes happen one after another.
 
         The old key is free, and the new one taken, at the same moment. `check_arrival` says when a source's copy gives
-        way, and `check_overwrite` when an upload does. Earlier versions get the new key as their `former_key`. Trashing
+        way, and `check_overwrite` when an upload does. Earlier versions follow the image to its new key. Trashing
         an image frees its idempotency keys.
 
         Trashing a key's holder also trashes the uploads that have lost that key, and the replacements that have failed
         or were accepted before it. A later replacement still gets the key. Restoring the holder brings back exactly the
-        images whose `trashed_with` names it. Each of these images gets an invalidation.
+        images that went to the trash with it. Each of these images gets an invalidation.
 
         Earlier versions get the image's window, and so do the replacements that have inherited it.
 

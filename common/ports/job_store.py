@@ -91,7 +91,7 @@ class JobStore(Protocol):
         The job is never due again.
 
         If that completes a replacement, the key passes to it, unless the holder was accepted later (see
-        domain/images/image_keys.py). The loser gets a new version, and the key as its `former_key`. A copy that loses
+        domain/images/image_keys.py). The loser gets a new version, and is then `Superseded`. A copy that loses
         is marked as deleted instead, due now, unless it `stays_without_key`. The job is returned as it is after that.
 
         An image without renditions takes the result's placeholder, unless it has one that is as good (see

@@ -10,7 +10,6 @@ from common.domain.accounts.audit import Action, AuditEntry, PictureNames, hash_
 from common.domain.accounts.principal import Actor, pseudonym
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
-from common.domain.images.image_keys import own_key
 from common.errors import Unavailable
 from common.observability.telemetry import current_request_id, log
 from common.ports import Ports
@@ -23,9 +22,9 @@ async def record_image_action(
 
     `before`: the image before the change.
     """
-    old_key = _known_key(before) if before and action is Action.IMAGE_MOVE else None
+    old_key = before.key_state.key if before and action is Action.IMAGE_MOVE else None
     old_filename = before.filename if before and action is Action.IMAGE_RENAME else None
-    picture = PictureNames(image.filename, _known_key(image), old_key, old_filename)
+    picture = PictureNames(image.filename, image.key_state.key, old_key, old_filename)
     await record_action(ports, actor, action, image.owner, image.id, picture)
 
 
@@ -37,14 +36,10 @@ async def record_replacement(ports: Ports, actor: Actor, upload: Image, replaced
         if ports.audit.keeps_picture_names:
             with suppress(Unavailable):
                 replaced = await ports.images.get(replaced_id)
-        picture = PictureNames((replaced or upload).filename, _known_key(upload))
+        picture = PictureNames((replaced or upload).filename, upload.key_state.key)
         await record_action(ports, actor, Action.IMAGE_REPLACE, upload.owner, replaced_id, picture)
 
     await asyncio.shield(read_and_record())
-
-
-def _known_key(image: Image) -> str | None:
-    return own_key(image) or image.wanted_key or image.former_key
 
 
 async def record_action(

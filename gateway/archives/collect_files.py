@@ -11,6 +11,7 @@ from uuid import UUID
 
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Upload
+from common.domain.images.key_state import InTrash
 from common.errors import BlobNotFound, FileLost, ImageNotFound, TooLarge
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -127,11 +128,11 @@ async def find_archive(
 
 def _trashed_time(upload: Upload) -> float:
     """Returns when the image was trashed, in seconds since 1970, or 0 if it isn't in the trash."""
-    return upload.trashed_at.timestamp() if upload.trashed_at else 0.0
+    return upload.key_state.at.timestamp() if isinstance(upload.key_state, InTrash) else 0.0
 
 
 def _found(upload: Upload, created_at: datetime) -> _Found:
-    folder = folder_of(upload.key or upload.trashed_key)
+    folder = folder_of(upload.own_key)
     trashed_time = _trashed_time(upload)
     raw_key = None if upload.is_copy else upload.raw_key
     return _Found(

@@ -21,6 +21,7 @@ from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
+from common.domain.images.key_state import Superseded
 from common.domain.images.label_checks import checked_key, checked_tags
 from common.domain.images.window import Window
 from common.domain.processings.processing import Processing
@@ -321,7 +322,7 @@ class CloudPictures:
         try:
             versions = await self._paid.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=False)
             for version in versions:
-                if version.former_key == key and oldest_id <= version.id <= newest_id:
+                if version.key_state == Superseded(key) and oldest_id <= version.id <= newest_id:
                     await self._trash_version(version.id)
         except Unavailable as error:
             log.warning(

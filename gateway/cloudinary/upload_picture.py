@@ -15,11 +15,12 @@ import time
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, cast
 from uuid import UUID
 
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import Image, Priority, Upload
+from common.domain.images.key_state import Awaits, Holds
 from common.domain.images.labels import Labels
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.upload_options import UploadOptions
@@ -313,15 +314,15 @@ class CloudUploads:
         if not request.options.has_chosen_id:  # No other file has a random public id.
             return await self._store_within_budget(request, upload, pending.image)
 
-        key = pending.image.key
-        key_hash = hashlib.sha256(f"{key}".encode()).hexdigest()
+        key = cast(str, pending.image.key)
+        key_hash = hashlib.sha256(key.encode()).hexdigest()
         for _ in range(MAX_VERSION_ATTEMPTS):
             upload = replace(upload, idempotency_key=f"cloudinary {key_hash} v{version_of(pending.image)}")
             with suppress(IdempotencyMismatch):  # Another file has this version.
                 accepted = await self._store_within_budget(request, upload, pending.image)
                 # If the same file already has this version, that image is returned. It is of no use if it has been
-                # renamed since: the URL wouldn't show it. (`wanted_key` is the key that an overwrite is waiting for.)
-                has_public_id = key in (accepted.image.key, accepted.image.wanted_key)
+                # renamed since: the URL wouldn't show it.
+                has_public_id = accepted.image.key_state in (Holds(key), Awaits(key))
                 if accepted.is_new or has_public_id:
                     return accepted
 
@@ -353,7 +354,7 @@ class CloudUploads:
 
     async def _finish_overwrite(self, image: Image, key: str | None, public_id: str) -> Image:
         """Waits until the image has taken over the public id, and trashes the picture that it replaces, if any."""
-        if image.wanted_key:
+        if image.is_waiting:
             image = await self._wait_for_worker(image)
             self._pictures.drop_from_cache(public_id)
         if image.replaces and key:

@@ -7,7 +7,6 @@ from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.image import Image
-from common.domain.images.image_keys import own_key
 from common.domain.jobs.job import Account
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
@@ -73,9 +72,9 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
 
 def _actions(before: Image, after: Image) -> list[Action]:
     """Returns the audit trail's actions for a change."""
-    # A waiting replacement gives up its wanted key when it is moved, but also when it is trashed.
-    is_withdrawn = before.wanted_key is not None and after.wanted_key is None and after.former_key is None
-    actions = [Action.IMAGE_MOVE] if own_key(before) != own_key(after) or is_withdrawn else []
+    # A waiting replacement that is moved to no key has no `own_key` before or after.
+    is_withdrawn = before.is_waiting and after.key_state.key is None
+    actions = [Action.IMAGE_MOVE] if before.own_key != after.own_key or is_withdrawn else []
     if before.filename != after.filename:
         actions.append(Action.IMAGE_RENAME)
     if before.window != after.window:

@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import TypeVar, cast
 from uuid import UUID
 
-from common.domain.images import image_keys, key_moves
+from common.domain.images import key_moves
 from common.domain.images.change import Change
 from common.domain.images.image import Image, RawObject, Upload
+from common.domain.images.key_state import Awaits
 from common.domain.sources.source import DIGEST_MARK, SourcePath
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
 from common.observability.telemetry import log
@@ -54,8 +55,8 @@ async def needs_decode_check(ports: Ports, image: Image, change: Change) -> bool
     stays_out_of_trash = change.trashed is False or not (change.trashed or image.is_trashed)
     if not (change.may_change_key and stays_out_of_trash) or image.is_copy or key_moves.has_been_read(image):
         return False
-    key = change.key if change.sets_key else image_keys.own_key(image)
-    holder = await ports.keys.by_key(image.owner, key) if key and key != image.wanted_key else None
+    key = change.key if change.sets_key else image.own_key
+    holder = await ports.keys.by_key(image.owner, key) if key and image.key_state != Awaits(key) else None
     return holder is not None and holder.is_copy and not await ports.keys.is_pinned(holder.id)
 
 

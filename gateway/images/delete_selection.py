@@ -15,6 +15,7 @@ from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
 from common.domain.images.image_keys import with_labels
 from common.domain.images.image_selection import ImageSelection
+from common.domain.images.key_state import EarlierVersion
 from common.errors import ImageNotFound
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
@@ -104,7 +105,9 @@ class SelectionDeleter:
         return _Group(image, await self._replacements(image), await self._versions(image))
 
     async def _matching_holder(self, version: Image) -> Image | None:
-        holder = await self.ports.keys.by_key(version.owner, version.former_key) if version.former_key else None
+        if not isinstance(version.key_state, EarlierVersion):
+            return None
+        holder = await self.ports.keys.by_key(version.owner, version.key_state.key)
         if holder is None or not self.selection.matches(holder):
             return None
         return await self.ports.images.get(holder.id)

@@ -215,7 +215,7 @@ class CopyFetcher:
                     await self._store_again(fetch.path, holder, download.file.content)
         new_holder = await self._commit(fetch, sha256=sha256, validator=validator)
 
-        if replacement and replacement.wanted_key:
+        if replacement and replacement.is_waiting:
             # The replacement only gets the key once a worker has decoded it. Commit again to learn the new holder.
             await self._wait_for_check(replacement)
             new_holder = await self._commit(fetch, sha256=sha256, validator=validator)

@@ -19,6 +19,7 @@ from uuid import UUID
 from common.dialects.url_parser import ParsedRequest
 from common.domain.accounts.payer import Payer
 from common.domain.ids import time_of
+from common.domain.images.key_state import UNKEYED
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.images.window import earliest
 from common.domain.sources.source import NO_PICTURE, Source, SourcePath
@@ -218,7 +219,7 @@ class SourcePictures:
         if image.upload.id in attempt.unusable_ids:
             # The file in the source's folder is now unusable, but the store has the old file. The key is what leads
             # readers to the folder, so dropping the key makes them read from the store.
-            image = image._replace(upload=replace(image.upload, key=None))
+            image = image._replace(upload=replace(image.upload, key_state=UNKEYED))
         if not image.path.is_plain:
             # The copy of a path with a query or a special spelling counts in the source's `max_bytes`.
             self._variants.storage.count_query_copy(image.path.source, image.upload)

@@ -11,6 +11,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.delivery import link
 from common.domain.ids import uuid7
 from common.domain.images.hidden_files import HiddenFile
+from common.domain.images.key_state import Trashed
 from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, KeyTaken, TooLarge, UnsupportedMedia
 from common.ports import Ports
@@ -70,7 +71,7 @@ class FileFinder:
         with suppress(ImageNotFound, UnsupportedMedia, TooLarge):
             return file_of(await self._pictures.image_at(client, path))
         for version in await self._ports.keys.versions(owner, path.plain.key, _MAX_VERSIONS, trashed=True):
-            if version.trashed_key:
+            if isinstance(version.key_state, Trashed):
                 return file_of(version)
         return await self._unchanged_file(path)
 

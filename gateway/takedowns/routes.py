@@ -9,7 +9,6 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.accounts.principal import Principal
 from common.domain.images.hidden_files import LONGEST_REASON, HiddenFile
 from common.domain.images.image import Image
-from common.domain.images.image_keys import own_key
 from common.ports.status_cache import CACHED_SECONDS
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, has_body, json_body
@@ -57,7 +56,7 @@ class EndedImage(BaseModel):
 
     @classmethod
     def of(cls, image: Image) -> Self:
-        return cls(id=image.id, owner=image.owner, key=own_key(image), is_copy=image.is_copy, is_deleted=image.deleted)
+        return cls(id=image.id, owner=image.owner, key=image.own_key, is_copy=image.is_copy, is_deleted=image.deleted)
 
 
 class Remainder(BaseModel):

@@ -13,7 +13,6 @@ from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import tags_to_purge
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Image, Upload
-from common.domain.images.image_keys import own_key
 from common.domain.sources.source import Source
 from common.domain.steps import Watermark
 from common.errors import ImageNotFound
@@ -63,7 +62,7 @@ async def file_of_image(ports: Ports, principal: Principal, image_id: UUID) -> H
 
 
 def file_of(image: Upload) -> HiddenFile:
-    return replace(HiddenFile.of(image, datetime.now(UTC)), key=own_key(image))
+    return replace(HiddenFile.of(image, datetime.now(UTC)), key=image.own_key)
 
 
 async def take_down(
@@ -127,7 +126,7 @@ async def _with_allowed_files(ports: Ports, hidden: HiddenFile, images: Sequence
 def _tags(link_keys: Sequence[bytes], hidden: HiddenFile, images: Sequence[Upload]) -> list[str]:
     tags = tags_to_purge(link_keys, hidden.owner, [hidden.image_id], [hidden.key])
     for image in images:
-        tags += tags_to_purge(link_keys, image.owner, [image.id], [own_key(image)])
+        tags += tags_to_purge(link_keys, image.owner, [image.id], [image.own_key])
     return list(dict.fromkeys(tags))
 
 

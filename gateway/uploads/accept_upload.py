@@ -11,6 +11,7 @@ from uuid import UUID
 from common.domain.ids import uuid7
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import DEFAULT_NAME, Image, Upload
+from common.domain.images.key_state import holding
 from common.domain.images.rendition import Measured
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Account
@@ -209,9 +210,8 @@ def _checked_image(
         request_id=request.request_id,
         traceparent=traceparent(),
         names=names,
-        key=options.key,
+        key_state=holding(options.key),
         copy=options.copy,
-        asks_to_replace=options.replace,
         **options.labels.given_labels(),
     )
     return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))

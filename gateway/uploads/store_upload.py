@@ -15,6 +15,7 @@ from datetime import timedelta
 
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.image import IdempotencyKey, Image
+from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import jobs_of
 from common.domain.processings.processing import DEFAULT
 from common.errors import AccountErasing, FileTrashed, ImageProcessorError, Unavailable
@@ -123,6 +124,7 @@ async def _commit_row(
                 idempotency_key,
                 quota,
                 request.ticket_id,
+                asks_to_replace=request.options.replace,
                 has_default_steps=request.options.is_default,
             )
         except asyncio.CancelledError:
@@ -133,7 +135,7 @@ async def _commit_row(
             stored = await find_row_or_remove_object(ports, image)
             if stored is None:
                 raise
-            if image.asks_to_replace or stored.replaces:
+            if request.options.replace or stored.replaces:
                 # Only the row says which image was replaced, if any.
                 return AddedImage(stored, displaced=[])
             return AddedImage(image, displaced=[])
@@ -177,22 +179,22 @@ async def _use_earlier_image(
 def _idempotency_key(request: UploadRequest, image: Image) -> IdempotencyKey | None:
     if not request.idempotency_key:
         return None
-    fingerprint = _fingerprint(image, is_default=request.options.is_default)
+    fingerprint = _fingerprint(image, request.options)
     return IdempotencyKey(text=request.idempotency_key, fingerprint=fingerprint)
 
 
-def _fingerprint(image: Image, *, is_default: bool) -> str:
+def _fingerprint(image: Image, options: UploadOptions) -> str:
     """Returns a hash that two uploads share if the client sent the same bytes and fields.
 
     Gateways of different releases must agree on it, so an optional field counts only if the client sent it.
     """
     # Gateways may differ in DEFAULT_PROCESSING, so a constant stands in if the client named no processing.
-    parts = [image.sha256, image.filename, DEFAULT if is_default else image.processing, image.priority]
+    parts = [image.sha256, image.filename, DEFAULT if options.is_default else image.processing, image.priority]
     if image.names:
         parts.append(json.dumps(image.names))
     if image.tags or image.metadata or image.key:
         parts.append(json.dumps([sorted(image.tags), image.metadata, image.key], sort_keys=True))
-    if image.key and image.asks_to_replace:
+    if image.key and options.replace:
         parts.append("replace")
     if image.focus:
         parts.append(f"focus {image.focus[0]} {image.focus[1]}")

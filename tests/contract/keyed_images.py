@@ -1,6 +1,5 @@
 """Adds uploads and copies that want one image key."""
 
-from dataclasses import replace
 from datetime import UTC, datetime
 from decimal import Decimal
 
@@ -34,13 +33,14 @@ def size_of(copy):
     return rendition_of(copy, "resize:30", asked_by=AskedBy.LINK)
 
 
-def new(content, *processings, **changes):
-    upload = job(sha256=content.ljust(64, "0"), key=KEY, **changes).upload
+def new(content, *processings, key=KEY, **changes):
+    upload = job(sha256=content.ljust(64, "0"), key=key, **changes).upload
     return Image.new(upload, dict.fromkeys(processings, 100), Priority.NORMAL, datetime.now(UTC))
 
 
-async def add(images, content, *processings, **changes):
-    return (await images.add(new(content, *processings, **changes), HOUR)).image
+async def add(images, content, *processings, asks_to_replace=False, **changes):
+    image = new(content, *processings, **changes)
+    return (await images.add(image, HOUR, asks_to_replace=asks_to_replace)).image
 
 
 async def replacing(images, content, *processings, **changes):
@@ -65,4 +65,4 @@ async def deleted(images):
 
 
 def copy_at(key=KEY):
-    return replace(new("a", copy=COPY), key=key)
+    return new("a", copy=COPY, key=key)

@@ -26,8 +26,9 @@ async def world(images):
         yield world
 
 
-async def add(images, key=KEY, tags=TAGS, content="a", **changes):
-    return (await images.add(replace(new(content, "flip", tags=tags, **changes), key=key), HOUR)).image
+async def add(images, key=KEY, tags=TAGS, content="a", *, asks_to_replace=False, **changes):
+    image = new(content, "flip", key=key, tags=tags, **changes)
+    return (await images.add(image, HOUR, asks_to_replace=asks_to_replace)).image
 
 
 async def versions(images, *tags_of_each):

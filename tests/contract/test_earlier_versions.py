@@ -1,13 +1,13 @@
 """Earlier versions go to the trash with the holder of their key, and come back with it."""
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.image import IdempotencyKey
+from common.domain.images.key_state import Superseded
 from common.errors import KeyTaken
 from common.ports.catalog import ListFilter
 from tests.contract.keyed_images import COPY, KEY, TWO, WORK, add, end, holder, new, on_postgres, on_sql, replacing
@@ -74,7 +74,7 @@ async def test_a_restore_brings_back_only_those_that_went_with_it(images):
 
     assert await in_trash(images, before, along, afterwards, again) == [True, False, True, True]
     assert restored.affected == [await images.get(along.id)]
-    assert (restored.affected[0].key, restored.affected[0].former_key) == (None, KEY)
+    assert restored.affected[0].key_state == Superseded(KEY)
 
 
 async def test_each_holder_of_a_key_gets_its_own_versions_back(images):
@@ -130,7 +130,8 @@ async def test_a_key_that_is_noted_in_the_trash_keeps_its_own_versions(images):
     await change(images, image, to("third.jpg", trashed=False))
 
     assert await in_trash(images, others, own) == [False, False]
-    assert [(await images.get(each.id)).former_key for each in (others, own)] == [OTHER, "third.jpg"]
+    states = [(await images.get(each.id)).key_state for each in (others, own)]
+    assert states == [Superseded(OTHER), Superseded("third.jpg")]
 
 
 async def test_an_overwritten_image_follows_the_one_that_was_moved_over_it(images):
@@ -143,7 +144,7 @@ async def test_an_overwritten_image_follows_the_one_that_was_moved_over_it(image
     assert await in_trash(images, overwritten) == [True]
     await change(images, image, to("third.jpg", trashed=False))
 
-    assert (await images.get(overwritten.id)).former_key == "third.jpg"
+    assert (await images.get(overwritten.id)).key_state == Superseded("third.jpg")
 
 
 @removals
@@ -252,7 +253,7 @@ async def test_the_jobs_of_a_trashed_version_wait_behind_later_ones(images, is_r
     first = await add(images, "a", "resize:10")
     second = await replaced(images, "b")
     await trash(images, second)
-    later = (await images.add(replace(new("c", "resize:10"), key=None), HOUR)).image
+    later = (await images.add(new("c", "resize:10", key=None), HOUR)).image
     if is_restored:
         await change(images, second, RESTORE)
 

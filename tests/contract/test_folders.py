@@ -73,7 +73,7 @@ async def test_a_folder_follows_a_key_that_moves(images):
         return [each.id for each in page], await images.folders(owner=owner, key_prefix="a/", after=None, limit=9)
 
     old = (await images.add(image(key="a/b/c", sha256="a" * 64), HOUR)).image
-    new = (await images.add(image(key="a/b/c", sha256="b" * 64, asks_to_replace=True), HOUR)).image
+    new = (await images.add(image(key="a/b/c", sha256="b" * 64), HOUR, asks_to_replace=True)).image
     assert await listed("alice") == await listed(None) == ([old.id], ["a/b/"])
     await images.complete(new.id, (await images.claim(new.id, HOUR)).fence, RESULT)
     assert await listed("alice") == await listed(None) == ([new.id], ["a/b/"])

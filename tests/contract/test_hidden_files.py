@@ -1,7 +1,5 @@
 """Files that must not come back into an account."""
 
-from dataclasses import replace
-
 import pytest
 
 from common.domain.images.change import Change
@@ -36,13 +34,13 @@ async def test_an_upload_of_the_file_is_refused_and_others_are_not(images, key, 
     old, _ = await hide(images)
     await images.mark_deleted(old.id, None, HOUR)
     await images.remove(old.id)
-    again = replace(new("a", *processings), key=key)
+    again = new("a", *processings, key=key)
 
     with pytest.raises(FileHidden, match=f"DELETE /api/v1/hidden-files/{old.id}"):
         await images.add(again, HOUR, **options)
 
     assert await images.get(again.id) is None
-    of_bob = replace(new("a", *processings, owner="bob"), key=key)
+    of_bob = new("a", *processings, owner="bob", key=key)
     await images.add(of_bob, HOUR, **options)
     assert len((await images.get(of_bob.id)).renditions) == len(processings)
 
@@ -104,8 +102,8 @@ async def test_allowing_a_file_removes_all_of_the_owners_records_of_it(images):
 
 
 async def test_a_copy_of_an_unknown_file_refuses_every_replacement_wherever_it_moves(images):
-    copy = (await images.add(replace(new("b"), key="before"), HOUR)).image
-    other = (await images.add(replace(new("c"), key="other"), HOUR)).image
+    copy = (await images.add(new("b", key="before"), HOUR)).image
+    other = (await images.add(new("c", key="other"), HOUR)).image
     hidden = HiddenFile(image_id=copy.id, owner=copy.owner, sha256=None)
     await images.add_hidden_file(hidden)
     await images.change(copy.id, None, Change(key="shop/red.jpg", sets_key=True))

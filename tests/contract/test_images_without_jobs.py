@@ -12,9 +12,10 @@ from tests.support.builders import job, rendition_of
 from tests.support.image_stores import HOUR, RESULT
 
 
-async def original(images, **changes):
+async def original(images, *, asks_to_replace=False, **changes):
     like = job(**changes)
-    return (await images.add(Image.new(like.upload, {}, like.priority, like.created_at), HOUR)).image
+    new = Image.new(like.upload, {}, like.priority, like.created_at)
+    return (await images.add(new, HOUR, asks_to_replace=asks_to_replace)).image
 
 
 async def test_it_is_completed_and_has_an_upload_but_no_job(images):

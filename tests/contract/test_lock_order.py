@@ -61,7 +61,7 @@ class Picture:
 
 
 async def picture(images, key, content, *, replaces=False):
-    image = (await images.add(replace(new(content, asks_to_replace=replaces), key=key), HOUR)).image
+    image = (await images.add(new(content, key=key), HOUR, asks_to_replace=replaces)).image
     if replaces:
         await end(images, image)
     jobs = [rendition_of(image, steps, asked_by=AskedBy.NAME) for steps in TWO]
@@ -91,8 +91,8 @@ async def library(images):
     rows.pictures = [each for each in vars(rows).values() if isinstance(each, Picture)] + rows.twins
 
     # A replacement of the cat, whose last job is running. It brings a window, which all versions get.
-    waiting = replace(new("5", *TWO, asks_to_replace=True), key="cat", **WINDOW.labels)
-    first, last = (await images.add(waiting, HOUR)).image.renditions
+    waiting = new("5", *TWO, key="cat", **WINDOW.labels)
+    first, last = (await images.add(waiting, HOUR, asks_to_replace=True)).image.renditions
     await end(images, first)
     rows.running = await images.claim(last.id, HOUR)
     return rows
@@ -119,7 +119,7 @@ def changes_of(images, rows):
         "claim": claim_image,
         "complete a replacement": lambda: images.complete(rows.running.id, rows.running.fence, RESULT),
         "fail a replacement": lambda: images.fail(rows.running.id, rows.running.fence, FAILURE, HOUR),
-        "upload": lambda: images.add(replace(new("1b", asks_to_replace=True), key="cat", **WINDOW.labels), HOUR),
+        "upload": lambda: images.add(new("1b", key="cat", **WINDOW.labels), HOUR, asks_to_replace=True),
         "add a rendition": lambda: images.add_rendition(
             rendition_of(rows.cat_version.image, "flip", asked_by=AskedBy.NAME), "c", HOUR, 10
         ),

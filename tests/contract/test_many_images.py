@@ -15,6 +15,7 @@ from cli.pictures.renditions.report import Report
 from cli.pictures.renditions.selection import Selection
 from common.domain.images.change import Change
 from common.domain.images.image import OriginCopy, Priority
+from common.domain.images.key_state import Awaits
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.images.step_losses import next_steps
 from common.domain.jobs import abilities
@@ -297,15 +298,14 @@ async def test_no_command_revives_a_failed_replacement(world):
     new = builders.image(
         owner=holder.owner,
         key="a",
-        asks_to_replace=True,
         size_bytes=len(content),
         sha256=hashlib.sha256(content).hexdigest(),
     )
-    await world.images.add(new, STALE)
+    await world.images.add(new, STALE, asks_to_replace=True)
     world.blobs.objects[Bucket.RAW, new.raw_key] = content
     with patch.object(world.renderer, "error", PictureRefused(FailureCode.LIMIT_EXCEEDED, "Too large.")):
         failed = await world.process(new)
-    assert (failed.status, failed.wanted_key) == (ImageStatus.FAILED, "a")
+    assert (failed.status, failed.key_state) == (ImageStatus.FAILED, Awaits("a"))
 
     assert await world.apply(replace(UPDATE, name="default", force=True)) == (1, 0, 1, 0)
     assert await added(world, "thumb", failed.renditions[0].processing, force=True) == (1, 1)

@@ -1,6 +1,5 @@
 """Lists of the images that are public now, and of the others."""
 
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -29,7 +28,7 @@ CLOSED = {
 
 
 async def add(images, name, **fields):
-    image = replace(new(name, filename=f"{name}.jpg", **fields), key=f"shop/{name}")
+    image = new(name, filename=f"{name}.jpg", **fields, key=f"shop/{name}")
     return (await images.add(image, HOUR)).image
 
 

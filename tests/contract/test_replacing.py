@@ -14,6 +14,7 @@ from common.adapters.sql.images.image_keys import finish_replacements
 from common.adapters.sql.jobs.states import completing, failing
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey, Image, OriginCopy, Priority, Usage
+from common.domain.images.key_state import Awaits, Holds, Superseded
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.errors import KeyTaken, QuotaExceeded
 from common.ports.catalog import ListFilter
@@ -67,8 +68,8 @@ async def test_mark_purged_keeps_the_version_and_leaves_uploads_alone(images):
 )
 async def test_a_copy_yields_to_the_holder(images, held_by, asks):
     first = await add(images, "a", copy=held_by)
-    second = new("b", copy=COPY, asks_to_replace=asks)
-    assert (await images.add(second, HOUR)).image.id == first.id
+    second = new("b", copy=COPY)
+    assert (await images.add(second, HOUR, asks_to_replace=asks)).image.id == first.id
     assert await images.get(second.id) is None
 
 
@@ -142,9 +143,7 @@ async def test_new_bytes_take_the_labels_and_leave_a_copy_that_is_in_use(images,
     found = await images.by_key("alice", KEY)
     left = await images.get(old.id)
     assert (found.id, labels(found)) == (image.id, labels(before))
-    assert (left and (left.key, left.former_key)) == (
-        (None, KEY) if work in ("name", "issued link", "served link") else None
-    )
+    assert (left and left.key_state) == (Superseded(KEY) if work in ("name", "issued link", "served link") else None)
 
 
 async def test_a_copy_stays_if_the_upload_has_other_labels(images):
@@ -216,7 +215,8 @@ async def test_replaced_images_record_their_former_key(images):
     last = await replacing(images, "c")
     for each in (last, overtaken):
         await end(images, each)
-    assert [(await images.get(each.id)).former_key for each in (first, overtaken, last)] == [KEY, KEY, None]
+    states = [(await images.get(each.id)).key_state for each in (first, overtaken, last)]
+    assert states == [Superseded(KEY), Superseded(KEY), Holds(KEY)]
 
 
 async def test_a_late_worker_passes_no_key_on(images):
@@ -265,12 +265,9 @@ async def test_the_one_accepted_or_fetched_last_ends_with_the_key(images, copy):
         fetches = [
             copy and replace(copy, checked_at=copy.checked_at + (3 * number + each) * HOUR) for each in (3, 2, 1)
         ]
-        made = [
-            new(f"{number}{letter}", copy=each, asks_to_replace=True)
-            for letter, each in zip("abc", fetches, strict=True)
-        ][::-1]
+        made = [new(f"{number}{letter}", copy=each) for letter, each in zip("abc", fetches, strict=True)][::-1]
         for each in made:
-            await images.add(each, HOUR)
+            await images.add(each, HOUR, asks_to_replace=True)
         for place in order:
             await end(images, made[place])
         assert await holder(images) == made[-1].id
@@ -327,8 +324,8 @@ async def test_a_second_copy_of_the_same_bytes_keeps_the_first(images):
 async def test_idempotency_keys_find_their_images_after_the_key_has_passed(images):
     first, second = (IdempotencyKey(text=text, fingerprint=text) for text in "12")
     old = (await images.add(new("a"), HOUR, first)).image
-    image = (await images.add(new("b", asks_to_replace=True), HOUR, second)).image
-    assert (await images.add(new("b", asks_to_replace=True), HOUR, second)).image.id == image.id
+    image = (await images.add(new("b"), HOUR, second, asks_to_replace=True)).image
+    assert (await images.add(new("b"), HOUR, second, asks_to_replace=True)).image.id == image.id
     await end(images, image)
     assert (await images.add(new("a"), HOUR, first)).image.id == old.id
 
@@ -376,15 +373,16 @@ async def test_replacements_that_an_earlier_release_has_ended_are_finished(image
     await finish_replacements(images.database)
 
     assert (await holder(images), await deleted(images)) == (good.id, {bad_copy.id})
-    assert [(await images.upload(each.id)).wanted_key for each in (old, good, bad)] == [None, None, KEY]
+    states = [(await images.upload(each.id)).key_state for each in (old, good, bad)]
+    assert states == [Superseded(KEY), Holds(KEY), Awaits(KEY)]
 
 
 @on_postgres
 async def test_concurrent_first_requests_and_an_upload_leave_the_upload(images):
     for number in range(5):
-        made = [replace(new(f"{each}", copy=None if each == number else COPY), key=f"{number}") for each in range(8)]
+        made = [new(f"{each}", copy=None if each == number else COPY, key=f"{number}") for each in range(8)]
         await asyncio.gather(*(images.add(each, HOUR) for each in made))
-        if (await images.get(made[number].id)).wanted_key:
+        if (await images.get(made[number].id)).is_waiting:
             await end(images, made[number])
         assert (await images.by_key("alice", f"{number}")).id == made[number].id
     assert (await images.usage("alice")).images == 5
@@ -417,7 +415,7 @@ async def test_a_completion_races_with_deletion_uploads_and_new_sizes(images):
             images.add_rendition(size_of(old), None, HOUR, 10, 10**9),
         ]
         await asyncio.gather(*racers[number % 4 :], *racers[: number % 4])
-        if (await images.get(upload.id)).wanted_key:
+        if (await images.get(upload.id)).is_waiting:
             await end(images, upload)
         assert (await holder(images), (await images.usage("alice")).images) == (upload.id, 1)
         await images.mark_deleted(upload.id, None, HOUR)

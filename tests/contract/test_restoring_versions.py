@@ -4,6 +4,7 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
+from common.domain.images.key_state import Holds
 from common.errors import InvalidParameter, KeyTaken
 from tests.contract.keyed_images import KEY, add, end, holder, on_sql, replacing
 from tests.contract.trashed_images import OTHER, TRASH, change, replaced, to
@@ -18,12 +19,12 @@ async def test_the_other_versions_follow_the_restored_one(images, number):
 
     changed = await images.change(restored.id, "alice", TAKE_KEY)
 
-    assert (changed.image.key, changed.image.former_key) == (KEY, None)
+    assert changed.image.key_state == Holds(KEY)
     assert changed.replaced_id == versions[-1].id
     await change(images, restored, to(OTHER))
     await change(images, restored, TRASH)
     followers = await images.trashed_with(restored.id)
-    assert [(each.id, each.former_key) for each in followers] == [(each.id, OTHER) for each in versions]
+    assert [(each.id, each.key_state.key) for each in followers] == [(each.id, OTHER) for each in versions]
 
 
 async def test_it_wins_over_a_replacement_that_was_accepted_before(images):

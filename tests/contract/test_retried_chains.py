@@ -26,11 +26,9 @@ async def retried_chain(images, *, is_cancelled=True, clocks_agree=True):
     The second has the key. The third was to replace the first, and the fourth the second.
     """
     first = await add(images, "a")
-    second, third = sorted(
-        (new(each, asks_to_replace=True) for each in "bc"), key=lambda each: each.id, reverse=not clocks_agree
-    )
+    second, third = sorted((new(each) for each in "bc"), key=lambda each: each.id, reverse=not clocks_agree)
     for each in second, third:
-        await images.add(each, HOUR)
+        await images.add(each, HOUR, asks_to_replace=True)
     await end(images, second)
     fourth = await replacing(images, "d")
     for each in third, fourth:

@@ -1,7 +1,6 @@
 """Uploads of the file that an image key has already, with the same steps or others."""
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
@@ -60,13 +59,13 @@ async def test_a_new_version_of_the_same_file_keeps_all_labels(images):
 async def test_a_repeat_that_may_replace_applies_its_labels_once(images):
     old = await add(images, "a", **LABELS)
     key = IdempotencyKey(text="one", fingerprint="f")
-    again = (await images.add(new("a", asks_to_replace=True, metadata={"by": "Ann"}), HOUR, key)).image
+    again = (await images.add(new("a", metadata={"by": "Ann"}), HOUR, key, asks_to_replace=True)).image
     assert again == await images.get(old.id)
     assert (again.given_labels(), again.version) == (LABELS | {"metadata": {"by": "Ann"}}, old.version + 1)
     assert (await replacing(images, "a", metadata={"by": "Ann"})).version == again.version
 
     await replacing(images, "a", metadata={"by": "Bo"})
-    retried = await images.add(new("a", asks_to_replace=True, metadata={"by": "Ann"}), HOUR, key)
+    retried = await images.add(new("a", metadata={"by": "Ann"}), HOUR, key, asks_to_replace=True)
     assert retried.image.metadata == {"by": "Bo"}
 
 
@@ -169,9 +168,10 @@ async def test_of_concurrent_uploads_with_other_steps_one_is_stored(images):
 async def test_the_redacted_one_of_concurrent_replacements_gets_the_key(images):
     for number in range(4):
         key = f"race/{number}"
-        await images.add(replace(new("a"), key=key), HOUR)
-        sent = [replace(new("a", steps, asks_to_replace=True), key=key) for steps in (AREA, "flip", "mirror")]
+        await images.add(new("a", key=key), HOUR)
+        sent = [new("a", steps, key=key) for steps in (AREA, "flip", "mirror")]
         order = -1 if number % 2 else 1
-        ends = await asyncio.gather(*(images.add(each, HOUR) for each in sent[::order]), return_exceptions=True)
+        adding = [images.add(each, HOUR, asks_to_replace=True) for each in sent[::order]]
+        ends = await asyncio.gather(*adding, return_exceptions=True)
         await asyncio.gather(*(end(images, each.image) for each in ends if not isinstance(each, KeyTaken)))
         assert (await images.by_key("alice", key)).id == sent[0].id

@@ -27,8 +27,8 @@ PIECES = [
 ]
 
 
-async def added(images, **fields):
-    return (await images.add(image(**fields), HOUR)).image.id
+async def added(images, *, asks_to_replace=False, **fields):
+    return (await images.add(image(**fields), HOUR, asks_to_replace=asks_to_replace)).image.id
 
 
 async def completed(images, **fields):

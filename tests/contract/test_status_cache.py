@@ -1,6 +1,7 @@
 """The promises of StatusCache, over every adapter."""
 
 import asyncio
+import json
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -13,9 +14,25 @@ from redis.asyncio import Redis
 from common.adapters.memory import MemoryStatusCache
 from common.adapters.redis import RedisClient, RedisStatusCache
 from common.domain.images.image import Image, OriginCopy
+from common.domain.images.key_state import Awaits, Holds, KeyState, Superseded, Trashed, TrashedVersion, Unkeyed
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
 from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION, StatusCache
 from tests.support.builders import image
+
+THEN = "2026-01-02T03:04:05Z"
+STORED_FORMS = [
+    (Unkeyed(), {}),
+    (Holds("a"), {"key": "a"}),
+    (Awaits("a"), {"wanted_key": "a"}),
+    (Superseded("a"), {"former_key": "a"}),
+    (Trashed(None, datetime.fromisoformat(THEN)), {"trashed_at": THEN}),
+    (Trashed("a", datetime.fromisoformat(THEN)), {"trashed_key": "a", "trashed_at": THEN}),
+    (TrashedVersion("a", datetime.fromisoformat(THEN)), {"former_key": "a", "trashed_at": THEN}),
+    (
+        TrashedVersion("a", datetime.fromisoformat(THEN), UUID(int=1)),
+        {"former_key": "a", "trashed_at": THEN, "trashed_with": str(UUID(int=1))},
+    ),
+]
 
 
 @dataclass
@@ -62,9 +79,29 @@ def versions(*numbers: int) -> list[Image]:
 
 async def test_an_entry_keeps_focus_copy_and_replacement(cache: Cache) -> None:
     copy = OriginCopy(validator='W/"1"', checked_at=datetime.now(UTC))
-    put = image(focus=(Decimal("0.3"), Decimal(1)), copy=copy, replaces=image().id, wanted_key="a", processing="none")
+    put = image(
+        focus=(Decimal("0.3"), Decimal(1)), copy=copy, replaces=image().id, key_state=Awaits("a"), processing="none"
+    )
     await cache.port.put(put)
     assert await cache.port.get(put.id) == put
+
+
+@pytest.mark.parametrize(("state", "fields"), STORED_FORMS)
+async def test_releases_read_each_others_key_states(redis_url: str, state: KeyState, fields: dict[str, str]) -> None:
+    """Release 2.0 has these six fields, and would take an entry without them for an image outside the trash."""
+    put = image(key_state=state)
+    names = ("key", "wanted_key", "former_key", "trashed_at", "trashed_key", "trashed_with")
+
+    async with RedisClient(redis_url, 5) as client, Redis.from_url(redis_url) as redis:
+        await RedisStatusCache(client).put(put)
+        stored = json.loads((await redis.get(f"image:{put.id}")).partition(b" ")[2])
+        await redis.set(f"image:{put.id}", "1 " + json.dumps(stored | {"asks_to_replace": False}), ex=60)
+        found = await RedisStatusCache(client).get(put.id)
+        await client.connection_pool.disconnect()
+
+    assert {name: stored[name] for name in names} == dict.fromkeys(names) | fields
+    assert "key_state" not in stored
+    assert found == put
 
 
 async def test_an_image_that_was_never_put_is_unknown(cache: Cache) -> None:

@@ -1,8 +1,8 @@
 """The trash, and moving an image to another key."""
 
 import asyncio
-from dataclasses import replace
 from datetime import UTC, datetime
+from unittest.mock import ANY
 
 import pytest
 from sqlalchemy import select
@@ -10,6 +10,7 @@ from sqlalchemy import select
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey
+from common.domain.images.key_state import Awaits, Holds, Superseded, Trashed, Unkeyed, key_fields
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.errors import InvalidParameter, KeyTaken, PreconditionFailed
 from tests.contract.keyed_images import (
@@ -32,7 +33,7 @@ from tests.support.image_stores import HOUR
 
 
 async def former_keys(images, *versions):
-    return [(await images.get(each.id)).former_key for each in versions]
+    return [key_fields((await images.get(each.id)).key_state)["former_key"] for each in versions]
 
 
 async def test_trash_frees_the_key_and_restoring_brings_all_back(images):
@@ -41,12 +42,12 @@ async def test_trash_frees_the_key_and_restoring_brings_all_back(images):
 
     trashed = await change(images, image, TRASH)
 
-    assert (trashed.key, trashed.trashed_key, trashed.version) == (None, KEY, image.version + 1)
-    assert abs(trashed.trashed_at - datetime.now(UTC)) < HOUR
+    assert (trashed.key, trashed.own_key, trashed.version) == (None, KEY, image.version + 1)
+    assert abs(trashed.key_state.at - datetime.now(UTC)) < HOUR
     assert await images.get(image.id) == trashed == await change(images, image, TRASH)
     assert (await images.by_key("alice", KEY), await images.usage("alice")) == (None, usage)
     restored = await change(images, image, RESTORE)
-    assert (restored.key, restored.trashed_key, restored.trashed_at, restored.tags) == (KEY, None, None, ("red",))
+    assert (restored.key_state, restored.tags) == (Holds(KEY), ("red",))
     assert restored == await change(images, image, RESTORE) == await change(images, image, to(KEY))
 
 
@@ -69,7 +70,7 @@ async def test_only_the_owner_changes_the_expected_version(images):
     assert await images.change(image.id, "bob", TRASH) is None
     with pytest.raises(PreconditionFailed):
         await change(images, image, Change(trashed=True, versions=frozenset({99})))
-    assert (await images.change(image.id, None, TRASH)).image.trashed_key == KEY
+    assert (await images.change(image.id, None, TRASH)).image.key_state == Trashed(KEY, ANY)
 
 
 async def test_a_key_in_the_trash_is_only_noted_and_null_removes_it(images):
@@ -78,9 +79,9 @@ async def test_a_key_in_the_trash_is_only_noted_and_null_removes_it(images):
     await add(images, "b")
 
     noted = await change(images, image, to(KEY))
-    assert (noted.key, noted.trashed_key, noted.is_trashed) == (None, KEY, True)
+    assert noted.key_state == Trashed(KEY, ANY)
     restored = await change(images, image, to(None, trashed=False))
-    assert (restored.key, restored.trashed_key, restored.is_trashed) == (None, None, False)
+    assert restored.key_state == Unkeyed()
 
 
 async def test_a_copy_stays_where_it_is(images):
@@ -166,7 +167,7 @@ async def test_a_move_takes_its_own_earlier_versions_along(images):
     assert changed.affected == [await images.get(third.id)]
     await change(images, second, to("b.jpg", trashed=False))
     assert await former_keys(images, first, third) == ["b.jpg", OTHER]
-    assert (await change(images, first, to(KEY))).former_key is None
+    assert (await change(images, first, to(KEY))).key_state == Holds(KEY)
 
 
 async def test_a_trashed_replacement_is_finished_but_replaces_nothing(images):
@@ -177,14 +178,14 @@ async def test_a_trashed_replacement_is_finished_but_replaces_nothing(images):
 
     restored = await change(images, waiting, RESTORE)
 
-    assert (restored.status, restored.key, restored.former_key) == (ImageStatus.COMPLETED, None, KEY)
+    assert (restored.status, restored.key_state) == (ImageStatus.COMPLETED, Superseded(KEY))
     assert await holder(images) == old.id
 
 
 async def test_a_moved_replacement_replaces_nothing(images):
     old = await add(images, "a")
     waiting = await replacing(images, "b")
-    assert (await change(images, waiting, to(KEY))).wanted_key == KEY
+    assert (await change(images, waiting, to(KEY))).key_state == Awaits(KEY)
     await change(images, waiting, to(OTHER))
     await end(images, waiting)
 
@@ -221,7 +222,7 @@ async def test_a_retried_replacement_gets_no_key_if_its_picture_has_left(images,
     older = await change(images, await add(images, "c"), TRASH)
     old = await add(images, "a")
     failed = await replacing(images, "b", *TWO)
-    # It fails afterwards, so it still has its `wanted_key`, as rows of 1.13 do.
+    # It fails afterwards, so it still waits for the key, as rows of 1.13 do.
     await (change(images, old, removal) if removal else images.mark_deleted(old.id, None, HOUR))
     await end(images, failed.renditions[1], well=False)
     if successor:
@@ -232,7 +233,7 @@ async def test_a_retried_replacement_gets_no_key_if_its_picture_has_left(images,
         await end(images, each)
 
     after = await images.get(failed.id)
-    assert (after.status, after.wanted_key, await images.by_key("alice", KEY)) == (ImageStatus.COMPLETED, None, before)
+    assert (after.status, after.is_waiting, await images.by_key("alice", KEY)) == (ImageStatus.COMPLETED, False, before)
 
 
 async def test_a_retried_replacement_still_wins_over_an_earlier_one(images):
@@ -290,7 +291,7 @@ async def test_the_event_comes_with_the_final_deletion(images):
 
     image = await change(images, await add(images, "a", *TWO), TRASH)
     assert await events() == ["image.invalidated"]
-    await images.purge(image.id, image.trashed_at + HOUR)
+    await images.purge(image.id, image.key_state.at + HOUR)
     assert sorted(await events()) == ["image.deleted", "image.invalidated", "image.invalidated"]
 
 
@@ -314,7 +315,7 @@ async def test_a_move_that_overwrites_makes_the_holder_an_earlier_version(images
     changed = await images.change(image.id, None, to(OTHER, overwrites=True))
 
     assert (await images.by_key("alice", OTHER)).id == image.id
-    assert [(each.id, each.key, each.former_key) for each in changed.affected] == [(earlier.id, None, OTHER)]
+    assert [(each.id, each.key_state) for each in changed.affected] == [(earlier.id, Superseded(OTHER))]
 
 
 @on_sql
@@ -323,7 +324,7 @@ async def test_a_trashed_images_jobs_wait_behind_later_ones(images, is_restored)
     image = await add(images, "a", *TWO)
     await images.add_rendition(rendition_of(image, "resize:30", asked_by=AskedBy.NAME), "own", HOUR, 10)
     await change(images, image, TRASH)
-    later = (await images.add(replace(new("b", *TWO), key=None), HOUR)).image
+    later = (await images.add(new("b", *TWO, key=None), HOUR)).image
     if is_restored:
         await change(images, image, RESTORE)
 

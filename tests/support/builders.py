@@ -5,6 +5,7 @@ from typing import Any
 
 from common.domain.ids import uuid7
 from common.domain.images.image import UPLOAD_FIELDS, Image, Priority, Upload
+from common.domain.images.key_state import holding
 from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode, ImageStatus, Rendition
 from common.domain.jobs.job import RENDITION_FIELDS, AttemptError, Job, image_of
 
@@ -12,7 +13,7 @@ from common.domain.jobs.job import RENDITION_FIELDS, AttemptError, Job, image_of
 def job(**changes: Any) -> Job:
     """Builds a job with default values.
 
-    `changes` may also name the fields of its upload and its rendition.
+    `changes` may also name the fields of its upload and its rendition, and a `key` that the upload holds.
     """
     now = datetime.now(UTC).replace(microsecond=0)
     values: dict[str, Any] = {
@@ -30,7 +31,7 @@ def job(**changes: Any) -> Job:
         "updated_at": now,
         "request_id": "request-1",
     }
-    values |= changes
+    values |= {"key_state": holding(changes.pop("key", None))} | changes
     values.setdefault("image_id", values["id"])
     rendition = Rendition(**{name: values[name] for name in RENDITION_FIELDS if name in values})
     upload = Upload(**{name: values[name] for name in UPLOAD_FIELDS if name in values} | {"id": rendition.image_id})

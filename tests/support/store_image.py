@@ -21,12 +21,14 @@ def file_of(image, source):
     return ReceivedFile(spool=SimpleNamespace(content=source), **facts)
 
 
-async def store_image(ports, image, source, stale_after, idempotency_key=None, max_stored_bytes=None):
+async def store_image(
+    ports, image, source, stale_after, idempotency_key=None, max_stored_bytes=None, *, asks_to_replace=False
+):
     request = UploadRequest(
         owner=image.owner,
         payer=Payer(image.owner),
         file=file_of(image, source),
-        options=UploadOptions(renditions={}, priority=image.priority),
+        options=UploadOptions(renditions={}, priority=image.priority, key=image.key, replace=asks_to_replace),
         request_id=image.request_id,
         idempotency_key=idempotency_key,
     )

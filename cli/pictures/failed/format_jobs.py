@@ -10,6 +10,7 @@ from typing import Any
 from uuid import UUID
 
 from cli.messages import counted, printable
+from common.domain.images.key_state import key_fields
 from common.domain.jobs.job import Job, image_of
 
 _ROW_FORMAT = "{:<36}  {:<20}  {:<18}  {:>8}  {:<36}  {}"
@@ -59,7 +60,8 @@ def _flatten(job: Job) -> dict[str, Any]:
     upload: dict[str, Any] = own.pop("upload")
     rendition: dict[str, Any] = own.pop("rendition")
     del own["has_message"], own["is_finished"], own["has_stale_upload"]
-    del upload["own_version"], upload["changed_at"], upload["asks_to_replace"]
+    del upload["own_version"], upload["changed_at"], upload["key_state"]
+    upload |= key_fields(job.upload.key_state)
     if job.rendition.is_first:
         # The first rendition stands for its image too, so changes to the image's labels count.
         rendition["version"] += job.upload.own_version

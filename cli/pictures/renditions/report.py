@@ -9,7 +9,6 @@ from typing import TypeVar
 
 from cli.messages import counted
 from common.domain.images.image import Upload
-from common.domain.images.image_keys import own_key
 from common.errors import Archived, TryLater, Unreadable, readable_size
 
 T = TypeVar("T")
@@ -67,7 +66,7 @@ class Report:
 
     def print_about(self, image: Upload, text: str) -> None:
         """Prints a finding about an image, after the image's id, owner and key."""
-        self.print_finding(f"{image.id} (owner {image.owner}, key {own_key(image) or '-'}): {text}")
+        self.print_finding(f"{image.id} (owner {image.owner}, key {image.own_key or '-'}): {text}")
 
     def add_success(self, bytes_before: int, bytes_after: int) -> None:
         self.done += 1

@@ -4,15 +4,19 @@ An entry expires after CACHED_SECONDS, and an older version of an image never re
 
 The key `image:ID` holds the image's version, a space, and the image as JSON. Releases that run side by side agree on
 the key and the version, so each replaces the other's older entries. JSON in another release's shape counts as a miss.
+The image's `key_state` is stored as the six fields that every release since 2.0 reads.
 """
 
+from datetime import datetime
 from uuid import UUID
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import BaseModel, TypeAdapter
+from pydantic_core import from_json, to_json
 
 from common.adapters.redis.client import RedisClient
 from common.adapters.redis.cluster_mode import KEYS_OF_TWO_SLOTS
 from common.domain.images.image import Image
+from common.domain.images.key_state import key_fields, key_state_of
 from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION
 
 IMAGE = TypeAdapter(Image)
@@ -25,6 +29,15 @@ local known = redis.call('GET', KEYS[1])
 if known and tonumber(string.match(known, '^%d+') or 0) > tonumber(ARGV[1]) then return end
 redis.call('SET', KEYS[1], ARGV[1] .. ' ' .. ARGV[2], 'PX', ARGV[3])
 """
+
+
+class _KeyFields(BaseModel):
+    key: str | None
+    wanted_key: str | None
+    former_key: str | None
+    trashed_at: datetime | None
+    trashed_key: str | None
+    trashed_with: UUID | None
 
 
 class RedisStatusCache:
@@ -41,8 +54,8 @@ class RedisStatusCache:
 
         _version, _, image_json = entry.partition(b" ")
         try:
-            return IMAGE.validate_json(image_json)
-        except ValidationError:
+            return _from_json(image_json)
+        except ValueError:
             # The image is deleted, or another release wrote the entry.
             return None
 
@@ -56,7 +69,7 @@ class RedisStatusCache:
         return int(version) if version.isdigit() else 0
 
     async def put(self, image: Image) -> None:
-        await self._put(keys=[_key_of(image.id)], args=[image.version, IMAGE.dump_json(image), CACHED_SECONDS * 1000])
+        await self._put(keys=[_key_of(image.id)], args=[image.version, _to_json(image), CACHED_SECONDS * 1000])
 
     async def put_deleted(self, image_id: UUID) -> None:
         await self._put(keys=[_key_of(image_id)], args=[DELETED_VERSION, "", CACHED_SECONDS * 1000])
@@ -67,6 +80,16 @@ class RedisStatusCache:
         await self._redis.set("image-processor:check", 1, px=1000)
         # A cluster refuses a command with these two keys, because they hash differently.
         await self._redis.exists(*KEYS_OF_TWO_SLOTS)
+
+
+def _to_json(image: Image) -> bytes:
+    return to_json(IMAGE.dump_python(image, exclude={"key_state"}) | key_fields(image.key_state))
+
+
+def _from_json(image_json: bytes) -> Image:
+    fields = from_json(image_json)
+    fields["key_state"] = key_state_of(vars(_KeyFields.model_validate(fields)))
+    return IMAGE.validate_python(fields)
 
 
 def _key_of(image_id: UUID) -> str:

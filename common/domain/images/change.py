@@ -10,7 +10,7 @@ from typing import Any
 
 from common.domain.images import key_moves
 from common.domain.images.image import Image, Upload
-from common.domain.images.image_keys import own_key
+from common.domain.images.key_state import EarlierVersion
 from common.domain.images.label_checks import check_window, checked_metadata, compact
 from common.domain.images.window import Window
 from common.errors import InvalidParameter, PreconditionFailed
@@ -102,7 +102,7 @@ class Change:
 
 def _check_own_window(image: Image) -> None:
     check_window(image.window)
-    if image.former_key and not own_key(image):
+    if isinstance(image.key_state, EarlierVersion):
         raise InvalidParameter(
             "public_until" if image.public_until else "public_from",
             "this image is an earlier version, and has the window of the image that has its key. "

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
+from common.domain.images.key_state import UNKEYED, Awaits, Holds, InTrash, KeyState, Trashed
 from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
@@ -120,34 +121,36 @@ class Upload(Original, Labels):
     Attributes:
         names: The processing of each name, in the order in which the names were given. If there are none, `default`
             means the first rendition.
-        key: The image key, by which the owner and URLs find the image.
         replaces: The image that had the key when this one was accepted. It is this image's own id if a source's new
             bytes found the key free.
-        wanted_key: The key that a replacement gets when it is completed.
-        former_key: The key that the image has lost to a replacement.
-        trashed_key: The key that the image gets back when it leaves the trash.
-        trashed_with: The image that took this earlier version into the trash, and whose restore brings it back.
-        asks_to_replace: An image that isn't stored yet may replace its key's holder. See `ImageStore.add`.
         own_version, changed_at: The count and the time of changes that concern no rendition, such as new labels.
         kept_placeholder: The mean colour and the ThumbHash, if the upload asked for no rendition.
     """
 
     names: dict[str, str] = field(default_factory=dict, hash=False)
-    key: str | None = None
+    key_state: KeyState = UNKEYED
     replaces: UUID | None = None
-    wanted_key: str | None = None
-    former_key: str | None = None
-    trashed_at: datetime | None = None
-    trashed_key: str | None = None
-    trashed_with: UUID | None = None
-    asks_to_replace: bool = False
     own_version: int = field(default=0, compare=False)
     changed_at: datetime | None = field(default=None, compare=False)
     kept_placeholder: tuple[str, str] | None = None
 
     @property
+    def key(self) -> str | None:
+        """The key by which the owner and URLs find the image now."""
+        return self.key_state.key if isinstance(self.key_state, Holds) else None
+
+    @property
+    def own_key(self) -> str | None:
+        """The key that the image has, or gets back when it is restored."""
+        return self.key_state.key if isinstance(self.key_state, Holds | Trashed) else None
+
+    @property
+    def is_waiting(self) -> bool:
+        return isinstance(self.key_state, Awaits)
+
+    @property
     def is_trashed(self) -> bool:
-        return self.trashed_at is not None
+        return isinstance(self.key_state, InTrash)
 
     def for_pictures(self) -> Self:
         """Returns the upload without its names and labels, except the focus.
@@ -171,7 +174,7 @@ def readability_checks(upload: Upload, now: datetime) -> list[Rendition]:
     A check is a stand-in rendition that only decodes the file, so that a corrupt file can't replace a good one. It has
     the image's id and decides its status, but keeps no picture, and readers never see it.
     """
-    if upload.wanted_key is None:
+    if not upload.is_waiting:
         return []
     check = Rendition(
         id=upload.id,
@@ -368,7 +371,7 @@ class Retention:
 
     def purge_at(self, image: Image) -> datetime | None:
         """Returns when a trashed image may be deleted, or None if the image isn't in the trash."""
-        if image.trashed_at is None:
+        if not isinstance(image.key_state, InTrash):
             return None
-        end = image.trashed_at + self.trash_for
+        end = image.key_state.at + self.trash_for
         return end if self.keep_for is None else min(end, image.created_at + self.keep_for)

@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from common.domain.images.image import Upload
-from common.domain.images.image_keys import own_key
 from common.domain.images.label_checks import checked_key, checked_tags, compared_tag
 from common.errors import InvalidParameter
 
@@ -28,7 +27,7 @@ class ImageSelection:
         return self.tag is None or compared_tag(self.tag) in map(compared_tag, image.tags or ())
 
     def _is_in_folder(self, image: Upload) -> bool:
-        key = own_key(image) or image.wanted_key or image.former_key or ""
+        key = image.key_state.key or ""
         return self.key_prefix is None or key.startswith(self.key_prefix)
 
 

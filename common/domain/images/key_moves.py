@@ -7,7 +7,18 @@ from dataclasses import replace
 from datetime import datetime
 
 from common.domain.images.image import Image, Upload
-from common.domain.images.image_keys import check_keeps_hidden, displaces, own_key
+from common.domain.images.image_keys import check_keeps_hidden, displaces
+from common.domain.images.key_state import (
+    Awaits,
+    EarlierVersion,
+    Holds,
+    InTrash,
+    Superseded,
+    Trashed,
+    TrashedVersion,
+    Unkeyed,
+    holding,
+)
 from common.domain.images.rendition import ImageStatus
 from common.errors import InvalidParameter, KeyTaken
 
@@ -19,21 +30,22 @@ _COPY_REFUSAL = (
 def moved(image: Image, key: str | None) -> Image:
     """Returns the image under another key, or without one.
 
-    If the image is a waiting replacement, it stops waiting for its former key. Raises InvalidParameter for a copy.
+    If the image is a waiting replacement, it stops waiting. Raises InvalidParameter for a copy.
     """
-    if key == (own_key(image) or image.wanted_key):
+    state = image.key_state
+    present_key = None if isinstance(state, EarlierVersion) else state.key
+    if key == present_key:
         return image
     if image.is_copy:
         raise InvalidParameter("key", _COPY_REFUSAL)
-    image = replace(image, wanted_key=None, former_key=None, trashed_with=None)
-    return replace(image, trashed_key=key) if image.is_trashed else replace(image, key=key)
+    return replace(image, key_state=Trashed(key, state.at) if isinstance(state, InTrash) else holding(key))
 
 
 def check_has_key(image: Upload) -> None:
     """Checks that a move with `replace` has really given the image the key. Raises InvalidParameter otherwise."""
     if image.is_trashed:
         raise InvalidParameter("replace", 'the image has to come out of the trash. Send "trashed": false too')
-    if image.wanted_key:
+    if image.is_waiting:
         raise InvalidParameter(
             "replace", "this image already waits for the key, and gets it when it completes. If it has failed, retry it"
         )
@@ -71,15 +83,25 @@ def trashed(image: Image, now: datetime) -> Image:
     An earlier version may be in the trash already, because it went there with the holder. Trashing it explicitly cuts
     that tie, so it stays in the trash when the holder is restored.
     """
-    if image.is_trashed:
-        return replace(image, trashed_with=None)
-    former_key = image.wanted_key or image.former_key
-    return replace(image, key=None, wanted_key=None, former_key=former_key, trashed_key=image.key, trashed_at=now)
+    match image.key_state:
+        case Unkeyed() | Holds():
+            return replace(image, key_state=Trashed(image.key, now))
+        case Awaits(key) | Superseded(key):
+            return replace(image, key_state=TrashedVersion(key, now))
+        case TrashedVersion(key, at):
+            return replace(image, key_state=TrashedVersion(key, at, holder_id=None))
+        case Trashed():
+            return image
 
 
 def restored(image: Image) -> Image:
     """Returns the image out of the trash, with the key that it had."""
-    return replace(image, key=own_key(image), trashed_key=None, trashed_at=None, trashed_with=None)
+    match image.key_state:
+        case Trashed(key):
+            return replace(image, key_state=holding(key))
+        case TrashedVersion(key):
+            return replace(image, key_state=Superseded(key))
+    return image
 
 
 def has_been_read(image: Image) -> bool:

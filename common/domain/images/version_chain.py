@@ -9,6 +9,7 @@ from uuid import UUID
 
 from common.domain.images.image import Upload
 from common.domain.images.image_keys import own_and_replaced_id
+from common.domain.images.key_state import TrashedVersion
 
 
 def earlier_versions(image: Upload, replaced: Sequence[Upload], others: Iterable[Upload]) -> set[UUID]:
@@ -18,14 +19,18 @@ def earlier_versions(image: Upload, replaced: Sequence[Upload], others: Iterable
         replaced: All images that have lost the image's key to a replacement.
         others: The other images that have that key as their `own_key`.
     """
-    trashed_with_image = {version.id for version in replaced if version.trashed_with == image.id}
-    candidates = {version.id for version in replaced if version.trashed_with is None}
+    trashed_with_image = {version.id for version in replaced if _trashed_with(version) == image.id}
+    candidates = {version.id for version in replaced if _trashed_with(version) is None}
     linked_to_image = _linked_ids([image], replaced)
     if image.replaces is None:
         return trashed_with_image | (candidates & linked_to_image)
     # A deleted version breaks the chain of `replaces`. So a replacement gets every version that no other image claims.
     claimed_by_others = _linked_ids(others, replaced) - linked_to_image
     return trashed_with_image | (candidates - claimed_by_others)
+
+
+def _trashed_with(version: Upload) -> UUID | None:
+    return version.key_state.holder_id if isinstance(version.key_state, TrashedVersion) else None
 
 
 def _linked_ids(images: Iterable[Upload], replaced: Sequence[Upload]) -> set[UUID]:

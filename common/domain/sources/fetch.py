@@ -35,7 +35,7 @@ class Finding:
     def of_copy(cls, copy: Upload) -> Self:
         """Returns the finding that a new copy was made from."""
         checked = cast(OriginCopy, copy.copy)
-        key = copy.key or copy.wanted_key or ""
+        key = copy.key_state.key or ""
         return cls(owner=copy.owner, key=key, began=checked.checked_at, sha256=copy.sha256, validator=checked.validator)
 
     def applied_to(self, holder: Upload) -> OriginCopy:

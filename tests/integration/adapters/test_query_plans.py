@@ -317,8 +317,8 @@ async def test_keys_and_replacements_are_found_by_their_indexes(empty: str) -> N
 
     # A repeat inserts nothing, so its statements can run again.
     checksum = md5(str(upload.id).encode(), usedforsecurity=False).hexdigest()
-    repeat = image(owner="owner-0", key=str(upload.id), asks_to_replace=True, sha256=checksum)
-    adding = await explained(empty, lambda store: store.add(repeat, HOUR, has_default_steps=True))
+    repeat = image(owner="owner-0", key=str(upload.id), sha256=checksum)
+    adding = await explained(empty, lambda store: store.add(repeat, HOUR, asks_to_replace=True, has_default_steps=True))
 
     [waiting] = [each for each in adding if "images_replacing" in each.plan]
     assert waiting.rows_read <= 1
@@ -966,7 +966,7 @@ async def test_sqlite_finds_one_image_without_reading_all_of_its_owners(sqlite_u
         ran = recorded(store)
         await _use_images(store)
         for _ in range(2):
-            await store.add(image(key="a", asks_to_replace=True, sha256=uuid7().hex), HOUR)
+            await store.add(image(key="a", sha256=uuid7().hex), HOUR, asks_to_replace=True)
         [holder] = await store.page(ListFilter(owner="alice", key="a"), before=None, limit=1)
         for is_trashed in (True, False):
             await store.change(holder.id, None, Change(trashed=is_trashed))

@@ -15,6 +15,7 @@ import pytest
 
 from common.domain.accounts.erasure import WRITER, Writer
 from common.domain.images.image import IdempotencyKey, Image
+from common.domain.images.key_state import Holds
 from common.errors import AccountErasing, QuotaExceeded
 from tests.support.builders import image, rendition_of, several
 from tests.support.databases import OTHERS, execute, opened, poll, transaction
@@ -55,11 +56,11 @@ async def upload(store, kind, quota, size_bytes=10):
     if kind == "original only":
         new = Image.of(new, [], new.priority, new.created_at)
     if kind == "image key":
-        new = replace(new, key=uuid4().hex)
+        new = replace(new, key_state=Holds(uuid4().hex))
     if kind == "replacement":
-        new = replace(new, key="cat", asks_to_replace=True, sha256=uuid4().hex)
+        new = replace(new, key_state=Holds("cat"), sha256=uuid4().hex)
     key = IdempotencyKey(text=uuid4().hex, fingerprint="1") if kind == "idempotency key" else None
-    return (await store.add(new, HOUR, key, quota)).image
+    return (await store.add(new, HOUR, key, quota, asks_to_replace=kind == "replacement")).image
 
 
 async def slow_upload(store, kind):

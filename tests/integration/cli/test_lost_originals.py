@@ -19,6 +19,7 @@ from cli.server.doctor.finding import Grade
 from common.adapters.files.store import FileBlobStore
 from common.config.settings import load
 from common.domain.images.change import Change
+from common.domain.images.key_state import Superseded
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
 from tests.support import builders
@@ -38,9 +39,9 @@ async def world(tmp_path):
         yield world
 
 
-async def upload(world, content, **fields):
+async def upload(world, content, *, asks_to_replace=False, **fields):
     image = builders.image(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest(), **fields)
-    return await store_image(world.ports, image, content, STALE)
+    return await store_image(world.ports, image, content, STALE, asks_to_replace=asks_to_replace)
 
 
 @pytest.mark.parametrize(("has_image", "is_deleted"), [(True, True), (True, False), (False, True)])
@@ -75,7 +76,7 @@ async def test_following_the_advice_restores_that_image(world, tmp_path, monkeyp
     elif kind == "replaced":
         await upload(world, b"second", key="a.jpg", asks_to_replace=True)
         await world.work()
-        assert (await world.images.get(image.id)).former_key == "a.jpg"
+        assert (await world.images.get(image.id)).key_state == Superseded("a.jpg")
     await world.ports.blobs.delete(Bucket.RAW, image.raw_key)
 
     code, said = await asyncio.to_thread(verify)

@@ -7,6 +7,7 @@ import sqlite3
 from contextlib import closing
 from datetime import timedelta
 from types import SimpleNamespace
+from unittest.mock import ANY
 from uuid import uuid4
 
 import asyncpg
@@ -22,6 +23,7 @@ from common.config.settings import load
 from common.domain.events.event import ALL_TYPES
 from common.domain.images.change import Change
 from common.domain.images.hidden_files import HiddenFile
+from common.domain.images.key_state import Trashed
 from common.errors import WrongConfiguration
 from common.ports.audit_log import AuditFilter
 from common.ports.event_log import BEGINNING
@@ -171,7 +173,7 @@ def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
         async with opened(stack.url) as stores:
             assert await stores.get(first) == await ports.images.get(first)
             assert await stores.get(second) == await ports.images.get(second)
-            assert (await stores.get(second)).trashed_key == "c.jpg"
+            assert (await stores.get(second)).key_state == Trashed("c.jpg", ANY)
             assert await stores.hidden_file(hidden.image_id) == hidden
             assert entry in await stores.list_entries(AuditFilter(), None, 10)
             events = BEGINNING, None, 10, timedelta(days=1), ALL_TYPES

@@ -9,6 +9,7 @@ from sqlalchemy import select
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.jobs.tables import CHORES, RETENTION_CLOCK
 from common.adapters.sql.schema.migrate import upgrade
+from common.domain.images.key_state import Superseded
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job_selection import JobSelection
 from common.domain.wrong_clock import RetentionClock
@@ -161,4 +162,4 @@ async def test_a_completed_replacement_that_still_waits_gets_its_key(url):
 
     async with opened(url) as store:
         assert (await store.by_key("alice", "a.jpg")).id == new
-        assert (await store.job(old)).upload.former_key == "a.jpg"
+        assert (await store.upload(old)).key_state == Superseded("a.jpg")

@@ -1,7 +1,6 @@
 """Revision 0058, which turns the marks in file names into hidden files."""
 
 import asyncio
-from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -43,7 +42,7 @@ async def test_marks_become_hidden_files(empty_url):
     async with opened(empty_url) as images:
         for content, hidden in (("a", original), ("1", first_copy)):
             with pytest.raises(FileHidden, match=str(hidden)):
-                await images.add(replace(new(content), key=None), HOUR)
+                await images.add(new(content, key=None), HOUR)
         with pytest.raises(FileHidden, match=f"any replacement.*{copy}"):
             await replacing(images, "3")
         assert [await images.hidden_file(each) for each in (of_bob, unhidden)] == [None, None]

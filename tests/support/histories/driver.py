@@ -13,6 +13,7 @@ from common.domain.images.change import Change
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey, Image, OriginCopy, Priority, Upload
 from common.domain.images.image_edit import delete_name, remove_name
+from common.domain.images.key_state import holding
 from common.domain.images.remake import end_remake, request_remake, request_repair, swap_result
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition, Result
 from common.domain.images.reservation import reserve
@@ -200,7 +201,7 @@ class Driver:
     def _image_of(self, job_id):
         return UUID(self.memory.jobs[str(job_id)]["image_id"]) if job_id != NOBODY else NOBODY
 
-    def _new_image(self, file, *, replaces=False, **more):
+    def _new_image(self, file, *, key=None, **more):
         upload = Upload(
             id=self._new_id(),
             owner=file["owner"],
@@ -210,7 +211,7 @@ class Driver:
             height=1200,
             request_id=f"request-{self.number}",
             names=dict(zip(NAMES[1:], file["processings"], strict=False)) if len(file["processings"]) > 1 else {},
-            asks_to_replace=replaces,
+            key_state=holding(key),
             **FILES[file["content"]],
             **more,
         )
@@ -243,9 +244,9 @@ class Driver:
     # Images
 
     async def upload(self, file, new_key, labels, often, hours, idempotency, quota):
-        new = self._new_image(file, key=new_key, replaces=bool(new_key and often), **_labels(labels))
+        new = self._new_image(file, key=new_key, **_labels(labels))
         key = idempotency and IdempotencyKey(text=idempotency[0], fingerprint=idempotency[1])
-        added = await self.stores.add(new, hours * HOUR, key, quota)
+        added = await self.stores.add(new, hours * HOUR, key, quota, asks_to_replace=bool(new_key and often))
         return shown.image(added.image), shown.images(added.displaced)
 
     async def resolve_add(self, image, file, flag, hours):
@@ -486,8 +487,8 @@ class Driver:
         copy = OriginCopy(validator=f"origin {file['content']}", checked_at=state.now - HOUR * rarely)
         if state.holder is None and often:
             return await self.stores.add_source_copy(self._new_image(file | {"processings": []}, key=key, copy=copy))
-        new = self._new_image(file | {"processings": file["processings"][:1]}, key=key, copy=copy, replaces=True)
-        added = await self.stores.add(new, HOUR)
+        new = self._new_image(file | {"processings": file["processings"][:1]}, key=key, copy=copy)
+        added = await self.stores.add(new, HOUR, asks_to_replace=True)
         return shown.image(added.image), shown.images(added.displaced)
 
     def _path(self, owner, key):

@@ -9,10 +9,11 @@ from decimal import Decimal
 from enum import Enum
 from uuid import UUID
 
+from common.domain.images.key_state import key_fields
+
 OF_UPLOAD = (
     *("id", "owner", "filename", "content_type", "size_bytes", "sha256", "width", "height", "request_id"),
-    *("known_frames", "pages", "duration", "tags", "metadata", "focus"),
-    *("key", "replaces", "wanted_key", "former_key", "trashed_at", "trashed_key", "trashed_with"),
+    *("known_frames", "pages", "duration", "tags", "metadata", "focus", "replaces"),
 )
 OF_IMAGE = ("priority", "status", "failure", "completed_at", "processing", "attempts", "result", "kept_placeholder")
 OF_RENDITION = (
@@ -49,7 +50,9 @@ def _parts(value, names):
 
 
 def upload(found):
-    return found and _parts(found, OF_UPLOAD) | {"copy": found.copy and _copy(found.copy)}
+    if found is None:
+        return None
+    return _parts(found, OF_UPLOAD) | plain(key_fields(found.key_state)) | {"copy": found.copy and _copy(found.copy)}
 
 
 def _copy(found):

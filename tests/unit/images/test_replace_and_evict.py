@@ -28,15 +28,14 @@ def world(tmp_path):
     return World(tmp_path)
 
 
-async def submit(world, content, *, is_copy=False, idempotency_key=None, **changes):
+async def submit(world, content, *, is_copy=False, idempotency_key=None, asks_to_replace=False, **changes):
     world.let_pass(timedelta(milliseconds=1))  # the later upload wins a key
     copy = OriginCopy(validator="1", checked_at=world.now) if is_copy else None
     upload = job(
         key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes
     ).upload
-    return await store_image(
-        world.ports, Image.new(upload, {}, Priority.NORMAL, world.now), content, STALE, idempotency_key
-    )
+    image = Image.new(upload, {}, Priority.NORMAL, world.now)
+    return await store_image(world.ports, image, content, STALE, idempotency_key, asks_to_replace=asks_to_replace)
 
 
 async def assert_nothing_to_sweep(world):

@@ -7,6 +7,7 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.images.image_edit import ImageEdit, give_name, remove_name
+from common.domain.images.key_state import Trashed
 from common.domain.images.remake import request_content, request_remake, swap_result
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.images.reservation import reserve
@@ -116,7 +117,7 @@ def test_a_request_for_the_content_keeps_the_waiting_redaction_of_another_name()
 
 def test_an_image_in_the_trash_gets_no_remake():
     with pytest.raises(ImageTrashed):
-        request(image("A:x", trashed_at=NOW), "x", "C")
+        request(image("A:x", key_state=Trashed(None, NOW)), "x", "C")
 
 
 @pytest.mark.parametrize("way", ["PUT", "removal"])

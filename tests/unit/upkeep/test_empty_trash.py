@@ -44,7 +44,7 @@ async def test_retention_also_limits_the_time_in_the_trash(tmp_path):
     world.let_pass(DAY)
 
     assert Retention(keep_for=DAY).purge_at(image) == image.created_at + DAY
-    assert Retention(keep_for=90 * DAY).purge_at(image) == image.trashed_at + 30 * DAY
+    assert Retention(keep_for=90 * DAY).purge_at(image) == image.key_state.at + 30 * DAY
     assert await expire_images(world.ports, timedelta(0)) == 1
 
 

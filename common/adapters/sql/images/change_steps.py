@@ -23,9 +23,9 @@ from common.adapters.sql.jobs.states import OF_IMAGE
 from common.adapters.sql.sources.findings import this_moment
 from common.domain.images import image_keys
 from common.domain.images.image import Image
+from common.domain.images.key_state import key_fields
 
 _C = IMAGES.c
-_SAME_NAME = ("filename", "key", "replaces", "wanted_key", "former_key", "trashed_key", "trashed_at", "trashed_with")
 _OWNER = bindparam("of_owner", type_=Text)
 _OLD_KEY = bindparam("old_key", type_=Text)
 _NEW_KEY = bindparam("new_key", type_=Text)
@@ -34,6 +34,11 @@ _NEW_KEY = bindparam("new_key", type_=Text)
 def _count(*conditions: ColumnElement[bool] | TextClause) -> ColumnElement[int]:
     """Not EXISTS, for which PostgreSQL may read the table from its start."""
     return select(func.count()).select_from(IMAGES).where(*conditions).scalar_subquery()
+
+
+def _own_columns(image: Image) -> dict[str, object]:
+    """Returns what a change can set besides the labels."""
+    return {"filename": image.filename, "replaces": image.replaces, **key_fields(image.key_state)}
 
 
 _OTHERS = (
@@ -109,7 +114,7 @@ class ChangeSteps:
         """
         if image_keys.may_have_given_up_key(image):
             return True
-        keys = {"of_owner": image.owner, "old_key": image_keys.own_key(image), "new_key": changed.key}
+        keys = {"of_owner": image.owner, "old_key": image.own_key, "new_key": changed.key}
         [found] = yield self._finding_others, {"of_image": image.id} | keys | file_parameters(image, replaced_id=None)
         return found["others"] > 0 or found["hidden_id"] is not None
 
@@ -126,8 +131,9 @@ class ChangeSteps:
         if looks_different or changed.window.narrows(image.window):
             yield self._invalidating, invalidation_row(image.owner, image.id, [image.key, changed.key])
 
-        values = {name: getattr(changed, name) for name in _SAME_NAME if getattr(changed, name) != getattr(image, name)}
-        is_move = image_keys.own_key(changed) != image_keys.own_key(image)
+        before = _own_columns(image)
+        values = {name: value for name, value in _own_columns(changed).items() if value != before[name]}
+        is_move = changed.own_key != image.own_key
         yield self._moving if is_move else self._setting, of_image | values | label_columns(changed)
         yield self._telling_jobs, of_image
         [stored] = to_images((yield self._reading, of_image))

@@ -28,7 +28,7 @@ from common.adapters.sql.images.tables import IMAGES, IS_COPY
 from common.adapters.sql.images.trashed_files import remembering_trashed, trashed_rows
 from common.adapters.sql.images.version_windows import share_window
 from common.adapters.sql.sources.pins import is_pinned
-from common.domain.images import hidden_files, image_keys, key_moves
+from common.domain.images import hidden_files, key_moves
 from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.image import Image, Upload
@@ -107,7 +107,7 @@ class ImageChanger:
         image = locked.image
         if (changed := change.applied_to(image, locked.now)) is None:
             return ChangedImage(image, [], before=image)
-        is_move = image_keys.own_key(changed) != image_keys.own_key(image)
+        is_move = changed.own_key != image.own_key
         if hidden_files.comes_back(image, changed):
             hidden_files.check_not_hidden(await find_hidden(connection, image, replaced_id=None))
         affected: list[Image] = []
@@ -151,8 +151,8 @@ async def _take_versions_along(db: Database, connection: AsyncConnection, image:
         versions += await trash_versions(db, connection, image)
         if versions and image.key:
             await connection.execute(remembering_trashed(db), trashed_rows(image.key, versions))
-    if image_keys.own_key(changed) != image_keys.own_key(image):
-        versions += await move_versions(db, connection, image, image_keys.own_key(changed))
+    if changed.own_key != image.own_key:
+        versions += await move_versions(db, connection, image, changed.own_key)
     if image.is_trashed and not changed.is_trashed:
         versions += await restore_versions(db, connection, image)
     versions += await share_window(db, connection, changed, image.window)

@@ -12,6 +12,7 @@ from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.scheduler import PRIORITIES, URGENCIES, account_name, account_named
 from common.adapters.sql.jobs.states import STATUSES, State
 from common.domain.images.image import UPLOAD_FIELDS, Image, OriginCopy, Priority, Upload
+from common.domain.images.key_state import key_fields, key_state_of
 from common.domain.images.label_checks import compact
 from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.images.rendition import (
@@ -45,6 +46,7 @@ def to_upload(row: Row) -> Upload:
         tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
         metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
         focus=None if row["focus_x"] is None else (row["focus_x"], row["focus_y"]),
+        key_state=key_state_of(row),
         copy=_to_copy(row) if row["copy_checked_at"] else None,
         kept_placeholder=row["placeholder_color"] and (row["placeholder_color"], row["placeholder_thumbhash"]),
         own_version=row["version"],
@@ -123,6 +125,7 @@ def new_image_row(image: Image) -> dict[str, Any]:
         "is_original_only": image.first is None,
         "by_source": image.is_copy,
         "names": names_column(image.names),
+        **key_fields(image.key_state),
         **label_columns(image),
         **copy_columns(image.copy),
     }

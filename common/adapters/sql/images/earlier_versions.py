@@ -99,7 +99,7 @@ async def _key_of_versions(connection: AsyncConnection, image: Image) -> str | N
     An image whose key was removed keeps its versions until another image has that key.
     """
     if not image_keys.may_have_given_up_key(image):
-        return image_keys.own_key(image)
+        return image.own_key
     key: str | None = await connection.scalar(select(_C.former_key).where(_C.id == image.replaces))
     if key is None:
         return None

@@ -43,6 +43,8 @@ from common.adapters.sql.sources.pins import IS_PINNED, is_in_use, is_pinned
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.images import image_keys
 from common.domain.images.image import Image, Upload
+from common.domain.images.key_request import KeyRequest
+from common.domain.images.key_state import Awaits, Holds, Superseded, key_fields
 from common.domain.images.rendition import AskedBy, ImageStatus, Result
 from common.domain.jobs.job import Job
 from common.domain.sources.fetch import Finding
@@ -242,16 +244,16 @@ async def lock_waiting_version(connection: AsyncConnection, image: Image, holder
     return next((each for each in waiting if each.status is not ImageStatus.FAILED), None)
 
 
-async def confirm_stored(db: Database, connection: AsyncConnection, image: Image, stored: Image) -> Image:
+async def confirm_stored(db: Database, connection: AsyncConnection, request: KeyRequest, stored: Image) -> Image:
     """Applies an upload to the locked image that it repeats, and returns that image.
 
     If the upload was to replace it, it gets the upload's labels, and counts as accepted now. Otherwise an older
     replacement that is still being processed would take the key from it.
     """
-    if not image_keys.confirms(image, stored):
+    if not request.confirms(stored):
         return stored
     accepted = {"accepted_at": this_moment(db)}
-    relabelled = image_keys.relabelled(image, stored)
+    relabelled = request.relabelled(stored)
     if relabelled is None:
         await connection.execute(update(IMAGES).where(_C.id == stored.id).values(accepted))
         return stored
@@ -297,7 +299,7 @@ async def _lock_waiting(connection: AsyncConnection, owner: str, key: str) -> li
 
 
 async def leave_without_key(db: Database, connection: AsyncConnection, image: Image, heir: Upload | None) -> Image:
-    """Keeps a locked image as an earlier version, or deletes it if it is a copy that nobody will miss.
+    """Keeps a locked holder or replacement as an earlier version, or deletes it if it is a copy that nobody will miss.
 
     `heir` is the image that has the key afterwards, if any. All earlier versions get its window.
     """
@@ -306,9 +308,9 @@ async def leave_without_key(db: Database, connection: AsyncConnection, image: Im
         return await discard(db, connection, image.id)
     if image.key:
         await write_invalidation(db, connection, image.owner, image.id, [image.key])
-    key = image.key or image.wanted_key
-    version = await _set_key(db, connection, image.id, None, former_key=key)
-    if key is None or heir is None or heir.window == image.window:
+    key = cast(str, image.key_state.key)
+    version = await changed_image(db, connection, image.id, key_fields(Superseded(key)))
+    if heir is None or heir.window == image.window:
         return version
     await give_window_to_versions(db, connection, image.owner, key, heir.window)
     return await read_image(connection, image.id) or version
@@ -328,15 +330,16 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
     Returns the images that have changed, the former holder first.
     """
     image = await read_image(connection, image_id)
-    if image is None or image.wanted_key is None or not image.status.is_final:
+    if image is None or not isinstance(image.key_state, Awaits) or not image.status.is_final:
         return []
     if image.status is ImageStatus.FAILED:
         # A copy gives up. An upload goes on waiting for the key, because it may be retried.
         return [await leave_without_key(db, connection, image, heir=None)] if image.copy else []
 
-    holder = await lock_holder(db, connection, image.owner, image.wanted_key)
+    key = image.key_state.key
+    holder = await lock_holder(db, connection, image.owner, key)
     if await _contest_key(db, connection, image, holder):
-        return await _pass_key(db, connection, image.wanted_key, image, holder)
+        return await _pass_key(db, connection, key, image, holder)
     return [await leave_without_key(db, connection, image, heir=holder)]
 
 
@@ -386,7 +389,7 @@ async def _pass_key(
         if not image.is_copy:
             changed += await withdraw_failed(db, connection, image.owner, key)
 
-    changed.append(await _set_key(db, connection, image.id, key, **label_columns(heir)))
+    changed.append(await changed_image(db, connection, image.id, key_fields(Holds(key)) | label_columns(heir)))
     return changed
 
 
@@ -413,9 +416,3 @@ async def _was_retried(connection: AsyncConnection, image_id: UUID) -> bool:
 async def _read_job(db: Database, connection: AsyncConnection, job_id: UUID) -> Job | None:
     rows = await connection.execute(selecting_job(is_postgres=db.is_postgres), {"job_id": job_id})
     return first_as(to_joined_job, rows.mappings())
-
-
-async def _set_key(
-    db: Database, connection: AsyncConnection, image_id: UUID, key: str | None, **columns: object
-) -> Image:
-    return await changed_image(db, connection, image_id, {"key": key, "wanted_key": None, **columns})

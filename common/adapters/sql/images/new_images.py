@@ -97,7 +97,7 @@ def completion_event(image: Image) -> dict[str, Any]:
 def all_parameters(db: Database, image: Image, due_in: timedelta) -> dict[str, Any]:
     """Returns the parameters of `inserting_all`. On SQLite, it returns only those of the image's own row."""
     parameters = new_image_row(image) | file_parameters(image, image.replaces)
-    parameters["has_key"] = bool(image.key or image.wanted_key)
+    parameters["has_key"] = image.key_state.key is not None
     if not db.is_postgres:
         return parameters
 

@@ -47,11 +47,12 @@ from common.adapters.sql.schema.major_version import refuse_later_major
 from common.adapters.sql.schema.migrate import current_revision, head_revision
 from common.adapters.sql.sources.new_copies import CopyBatch
 from common.domain.diagnosis import Diagnosis
-from common.domain.images import hidden_files, image_keys
+from common.domain.images import hidden_files
 from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage, Deletion
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey, Image, Upload
+from common.domain.images.key_request import KeyRequest
 from common.domain.images.rendition import Rendered
 from common.domain.jobs.job import Job
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
@@ -87,6 +88,7 @@ class SqlImageStore:
         max_stored_bytes: int | None = None,
         ticket_id: UUID | None = None,
         *,
+        asks_to_replace: bool = False,
         has_default_steps: bool = False,
     ) -> AddedImage:
         """See `ImageStore.add`. `key` is the request's Idempotency-Key, not the image's key."""
@@ -100,9 +102,8 @@ class SqlImageStore:
         async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=is_copy, is_plain=is_plain):
             if is_plain and await self._try_add_plain(image, due_in, max_stored_bytes):
                 return AddedImage(image, displaced=[])
-            return await self._add_in_transaction(
-                image, due_in, key, max_stored_bytes, ticket_id, has_default_steps=has_default_steps
-            )
+            request = KeyRequest(image, asks_to_replace, has_default_steps)
+            return await self._add_in_transaction(request, due_in, key, max_stored_bytes, ticket_id)
 
     async def get(self, image_id: UUID) -> Image | None:
         if image_id in self._published:
@@ -191,25 +192,24 @@ class SqlImageStore:
 
     async def _add_in_transaction(
         self,
-        image: Image,
+        request: KeyRequest,
         due_in: timedelta,
         idempotency_key: IdempotencyKey | None,
         max_stored_bytes: int | None,
         ticket_id: UUID | None,
-        *,
-        has_default_steps: bool,
     ) -> AddedImage:
         """Adds an image, unless an earlier upload has its Idempotency-Key, or the holder of its key makes it needless.
 
         A repeat locks the row that it finds. A lock is a write, so even that commit waits for a synchronous standby.
         """
+        image = request.image
         async with self._db.transaction() as connection:
-            holder = await self._lock_image_key(connection, image)
+            holder = await self._lock_image_key(connection, request)
             waiting = None
-            if holder and image_keys.may_follow_waiting(image):
+            if holder and request.may_follow_waiting:
                 waiting = await lock_waiting_version(connection, image, holder)
             # The image in the form in which it is to be stored, or a stored one if the upload brings nothing new.
-            resulting_image = image_keys.admitted(image, holder, waiting, has_default_steps=has_default_steps)
+            resulting_image = request.admitted(holder, waiting)
 
             earlier = await self._use_idempotency_key(connection, idempotency_key, resulting_image)
             if earlier is not None:
@@ -220,11 +220,12 @@ class SqlImageStore:
             if resulting_image.id != image.id:  # Otherwise the INSERT finds a hidden file.
                 replaced_id = None if image.sha256 == resulting_image.sha256 else resulting_image.id
                 hidden_files.check_not_hidden(await find_hidden(connection, image, replaced_id))
-            image_keys.check_key(image, holder, waiting, has_default_steps=has_default_steps)
+            if holder:
+                request.check(holder, waiting)
             await _use_ticket_if_any(connection, ticket_id, resulting_image, image.filename)
 
             if resulting_image.id != image.id:
-                return AddedImage(await confirm_stored(self._db, connection, image, resulting_image), displaced=[])
+                return AddedImage(await confirm_stored(self._db, connection, request, resulting_image), displaced=[])
 
             return await self._store_new(connection, resulting_image, holder, due_in, max_stored_bytes)
 
@@ -248,13 +249,14 @@ class SqlImageStore:
             await self._quota.commit(connection, image, max_stored_bytes)
         return AddedImage(image, displaced)
 
-    async def _lock_image_key(self, connection: AsyncConnection, image: Image) -> Image | None:
+    async def _lock_image_key(self, connection: AsyncConnection, request: KeyRequest) -> Image | None:
         """Locks the key that a new image asks for, and returns its holder: the image that has it now.
 
         If a source's copy has the key, an upload that already waits to take it over may count as the holder instead.
         """
+        image = request.image
         holder = await lock_holder(self._db, connection, image.owner, image.key)
-        if image_keys.defers_to_waiting(image, holder):
+        if holder and request.defers_to_waiting(holder):
             return await waiting_upload(connection, image.owner, image.key) or holder
         return holder
 
