@@ -118,6 +118,17 @@ async def test_earlier_versions_follow_the_image_that_has_the_key(alice):
     assert await alice.statuses(*map(link_of, (first, second, third))) == [404, 404, 404]
 
 
+async def test_a_version_that_takes_its_free_key_gives_its_new_window_to_the_others(alice):
+    first = await alice.upload()
+    second = await alice.upload(NEW, replace="true")
+    third = await alice.upload(THIRD, replace="true")
+    await alice.change(third, key=None)
+
+    await alice.change(second, key=first["key"], public_until=after(days=-1))
+
+    assert await alice.statuses(*map(link_of, (first, second, third))) == [404, 404, 200]
+
+
 async def test_an_image_that_is_moved_over_another_inherits_its_window(alice):
     embargoed = await alice.upload(public_from=after(days=1))
     other = await alice.upload(NEW, key="other.jpg")

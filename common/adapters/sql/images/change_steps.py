@@ -45,6 +45,7 @@ _OTHERS = (
     _count(_C.key == _NEW_KEY, _C.owner == _OWNER, ~_C.deleted, _C.id != OF_IMAGE)
     + _count(WANTS_KEY, _C.wanted_key == _NEW_KEY, is_owned_by(_OWNER))
     + _count(WANTS_KEY, _C.wanted_key == _OLD_KEY, is_owned_by(_OWNER))
+    + _count(HAS_FORMER_KEY, _C.former_key == _NEW_KEY, is_owned_by(_OWNER))
     + _count(HAS_FORMER_KEY, _C.former_key == _OLD_KEY, is_owned_by(_OWNER))
     + _count(WENT_ALONG, _C.trashed_with == OF_IMAGE)
 )
