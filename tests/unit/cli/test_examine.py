@@ -27,7 +27,9 @@ Break = Callable[[World, pytest.MonkeyPatch], None]
 @pytest.fixture
 def world(tmp_path: Path) -> World:
     world = World(tmp_path)
-    world.images.database.clock = lambda: datetime.now(UTC)  # `doctor` compares it with the real one
+    began = world.now
+    # `doctor` compares the database's clock with the real one, so it must run.
+    world.images.database.clock = lambda: datetime.now(UTC) + (world.now - began)
     return world
 
 
@@ -161,7 +163,7 @@ async def test_an_unmigrated_folder_gets_its_advice_once(world: World, monkeypat
 
 @pytest.mark.parametrize(("seconds", "words"), [(5.0, "5.0 s ahead of"), (-7200.0, "7200.0 s behind")])
 async def test_clocks_that_differ(world: World, seconds: float, words: str) -> None:
-    world.images.database.clock = lambda: datetime.now(UTC) + timedelta(seconds=seconds)
+    world.let_pass(timedelta(seconds=seconds))
 
     clock = (await found_in(world))["clock"]
 
