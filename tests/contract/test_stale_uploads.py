@@ -105,9 +105,8 @@ async def test_a_job_that_waited_for_a_change_announces_the_changed_image(images
     assert cached == stored
 
 
-@pytest.mark.parametrize("change", [Change(key="new.jpg", sets_key=True), Change(trashed=True)], ids=["move", "trash"])
 @pytest.mark.parametrize("work", [complete, fail])
-async def test_an_earlier_versions_job_that_waited_announces_what_followed_from_its_holder(images, change, work):
+async def test_an_earlier_versions_job_that_waited_while_its_holder_moved_announces_the_new_key(images, work):
     job = await images.claim((await add(images, "a", "flip")).id, HOUR)
     holder = await replacing(images, "b", "flip")
     await end(images, holder)
@@ -116,7 +115,8 @@ async def test_an_earlier_versions_job_that_waited_announces_what_followed_from_
 
     async with images.transaction() as connection:
         await lock_job(connection, job.id)
-        changing = await begin_to_wait(images, images.change(holder.id, None, change), waiting=1)
+        moving = images.change(holder.id, None, Change(key="new.jpg", sets_key=True))
+        changing = await begin_to_wait(images, moving, waiting=1)
         working = await begin_to_wait(images, work(images, job), waiting=2)
     await changing
     await announce(ports, await working)

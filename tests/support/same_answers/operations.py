@@ -85,6 +85,14 @@ def upload(scene: Scene) -> None:
     _upload(scene, _a_file(scene), _a_form(scene))
 
 
+@operation(weight=5)
+def replace(scene: Scene) -> None:
+    key = scene.an_image(lambda image: image["key"])["key"] or _a_key(scene)
+    _upload(scene, _a_file(scene), _a_form(scene) | {"key": key, "replace": True})
+    if scene.chance(0.5):
+        scene.work_off()
+
+
 @operation(weight=2)
 def upload_twice(scene: Scene) -> None:
     file = _a_file(scene)
@@ -133,6 +141,15 @@ def restore(scene: Scene) -> None:
     image = scene.an_image(lambda image: image["trashed"])
     key = {"key": _a_key(scene), "replace": scene.chance(0.5)} if scene.chance(0.3) else {}
     _patch(scene, image, trashed=False, **key)
+
+
+@operation(weight=3)
+def trash_and_restore_with_versions(scene: Scene) -> None:
+    former_keys = {image["former_key"] for image in scene.images if image["former_key"]}
+    image = scene.an_image(lambda image: image["key"] in former_keys)
+    _patch(scene, image, trashed=True)
+    scene.look()
+    _patch(scene, image, trashed=False)
 
 
 @operation(weight=2)

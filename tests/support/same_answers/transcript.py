@@ -19,6 +19,16 @@ _ACCIDENTS = {
 }
 
 
+def _in_fixed_order(events: list[dict]) -> list[dict]:
+    """Sorts one operation's events by image and type, because the jobs of an image end in any order."""
+
+    def place(event: dict) -> tuple[str, str, str]:
+        data = event["data"]
+        return data.get("image_id") or data.get("id") or "", event["type"], data.get("name", "")
+
+    return [event | {"id": "ANY"} for event in sorted(events, key=place)]
+
+
 class Transcript:
     """Ids get numbers in the order in which they appear, so it still shows which of them are the same."""
 
@@ -40,7 +50,10 @@ class Transcript:
             self.note(f"  {sha256(response.content).hexdigest()}")
             return
         body = response.json()
-        for part in (*body.pop("items", ()), body):
+        items = body.pop("items", [])
+        if response.url.path.endswith("/events"):
+            items = _in_fixed_order(items)
+        for part in (*items, body):
             self.note(f"  {json.dumps(part)}")
 
     def _numbered(self, match: re.Match[str]) -> str:
