@@ -48,7 +48,7 @@ class BrokerSettings(BaseModel, title="Broker", defer_build=True):
         return [_host_and_port(address, has_tls=bool(info.data.get("kafka_tls"))) for address in addresses]
 
     @model_validator(mode="after")
-    def _kafka_topic_and_account(self) -> Self:
+    def _kafka_topic_and_credentials(self) -> Self:
         if self.broker != "kafka":
             return self
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,240}", self.kafka_topic):

@@ -13,7 +13,7 @@ from common.errors import WrongConfiguration
 
 T = TypeVar("T")
 # A user's name and password.
-Account = tuple[str, str]
+Credentials = tuple[str, str]
 _URL_LOGIN = re.compile(r"(?:[a-z+]+://)?([^:/?#]*):([^/?#]*)@")
 
 logger = logging.getLogger(__name__)
@@ -37,21 +37,23 @@ class FileSecret(str):
 
 
 class Login:
-    """Follows the account that `parse` finds in the secrets.
+    """Follows the credentials that `parse` finds in the secrets.
 
     `renewed` is None until their files have given another one.
     """
 
-    def __init__(self, *secrets: str, parse: Callable[..., Account] = lambda user, password: (user, password)) -> None:
+    def __init__(
+        self, *secrets: str, parse: Callable[..., Credentials] = lambda user, password: (user, password)
+    ) -> None:
         self._secrets = secrets
         self._parse = parse
         self._variables = " and ".join(each.variable for each in secrets if isinstance(each, FileSecret))
-        self.renewed: Account | None = None
+        self.renewed: Credentials | None = None
 
     async def attempt(self, call: Callable[[], Awaitable[T]], is_refusal: Callable[[Exception], bool]) -> T:
         """Runs a call that uses `renewed`.
 
-        Repeats it once if it is refused and the files hold another account.
+        Repeats it once if it is refused and the files hold other credentials.
         """
         used = self.renewed
         try:
@@ -65,15 +67,15 @@ class Login:
         return await call()
 
     def renew(self) -> None:
-        """Takes the account that the files hold now, if it is another one."""
+        """Takes the credentials that the files hold now, if they have changed."""
         if found := self.read_newer():
             self.renewed = found
             logger.warning("a login was refused, so the new one in %s is used", self._variables)
 
-    def read_newer(self) -> Account | None:
+    def read_newer(self) -> Credentials | None:
         """Reads the files.
 
-        Returns None if they hold the present account, or none, as while they are being written.
+        Returns None if they hold the present credentials, or none, as while they are being written.
         """
         if not self._variables:
             return None
@@ -86,8 +88,8 @@ class Login:
         return found if is_whole and found != (self.renewed or self._parse(*self._secrets)) else None
 
 
-def account_in(url: str) -> Account:
-    """Returns the account before a URL's host, or else in its parameters.
+def credentials_in(url: str) -> Credentials:
+    """Returns the credentials before a URL's host, or else in its parameters.
 
     What is missing is empty.
     """

@@ -210,7 +210,7 @@ def open_broker(settings: Settings) -> Broker:
 
             return RedisQueue(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
         case "kafka":
-            from common.adapters.kafka import Cluster, KafkaQueue, SaslAccount
+            from common.adapters.kafka import Cluster, KafkaQueue, SaslCredentials
 
             user = settings.kafka_username
             password = settings.kafka_password
@@ -220,7 +220,7 @@ def open_broker(settings: Settings) -> Broker:
                 group_id=settings.kafka_group_id,
                 time_limit_seconds=limit,
                 tls=trusting(ca_file) if settings.kafka_tls else None,
-                account=SaslAccount(user, password.get_secret_value(), settings.kafka_sasl_mechanism)
+                credentials=SaslCredentials(user, password.get_secret_value(), settings.kafka_sasl_mechanism)
                 if user and password
                 else None,
             )

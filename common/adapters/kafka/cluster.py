@@ -45,8 +45,8 @@ DEFAULT_REPLICATION = -1
 
 
 @dataclass(frozen=True)
-class SaslAccount:
-    """An account that logs in to Kafka with SASL.
+class SaslCredentials:
+    """What logs in to Kafka with SASL.
 
     `mechanism`: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
     """
@@ -73,7 +73,7 @@ class Cluster:
     group_id: str
     time_limit_seconds: float
     tls: SSLContext | None = None
-    account: SaslAccount | None = None
+    credentials: SaslCredentials | None = None
 
     def topic_of(self, queue: str) -> str:
         return f"{self.topic}.{queue}"
@@ -93,8 +93,8 @@ class Cluster:
                 raise
             yield client
         except SaslAuthenticationFailed:
-            if self.account:
-                self.account.login.renew()  # for the next client
+            if self.credentials:
+                self.credentials.login.renew()  # for the next client
             raise
         finally:
             # The stop goes on in its task: one that is cancelled halfway leaves connections open.
@@ -122,7 +122,7 @@ class Cluster:
             if isinstance(cause, asyncio.IncompleteReadError) and (cause.expected or 0) >> 16 == TLS_ALERT:
                 reason = f"Kafka at {host}:{port} responds in TLS"
                 raise Unavailable("queue", reason, diagnosis=Diagnosis.KAFKA_NEEDS_TLS) from error
-            if connection is not None and self.account is None:
+            if connection is not None and self.credentials is None:
                 reason = f"Kafka at {host}:{port} closed the connection after a request without SASL"
                 raise Unavailable("queue", reason, diagnosis=Diagnosis.KAFKA_NEEDS_SASL) from error
             raise
@@ -139,13 +139,15 @@ class Cluster:
             "security_protocol": protocol,
             "ssl_context": self.tls,
         }
-        if self.account is None:
+        if self.credentials is None:
             return options
         return options | {
             "security_protocol": f"SASL_{protocol}",
-            "sasl_mechanism": self.account.mechanism,
-            "sasl_plain_username": self.account.username,
-            "sasl_plain_password": renewed[1] if (renewed := self.account.login.renewed) else self.account.password,
+            "sasl_mechanism": self.credentials.mechanism,
+            "sasl_plain_username": self.credentials.username,
+            "sasl_plain_password": renewed[1]
+            if (renewed := self.credentials.login.renewed)
+            else self.credentials.password,
         }
 
 

@@ -14,7 +14,7 @@ from yarl import URL
 from common.errors import WrongConfiguration
 from common.observability.telemetry import log
 from common.runtime.amqp_urls import node_urls
-from common.runtime.logins import Account, Login, account_in
+from common.runtime.logins import Credentials, Login, credentials_in
 
 # Without a response the client closes the connection after 3 * (this + 1) seconds, and the broker after two heartbeats.
 HEARTBEAT_SECONDS = 5
@@ -60,7 +60,7 @@ def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) 
     exchanges and queues. Raises WrongConfiguration.
     """
     urls = [_read_node_url(each, ca_file) for each in node_urls(text)]
-    logins = {url: Login(text, parse=partial(_read_account, index)) for index, url in enumerate(urls)}
+    logins = {url: Login(text, parse=partial(_read_credentials, index)) for index, url in enumerate(urls)}
     return BrokerAddress(urls, logins, declares)
 
 
@@ -93,10 +93,10 @@ def _why_ignored(parameter: str, value: str, scheme: str) -> str | None:
     return None if parameter in OTHER_PARAMETERS else "it isn't supported"
 
 
-def _read_account(node_index: int, text: str) -> Account:
-    """Returns the account of one node of the URL.
+def _read_credentials(node_index: int, text: str) -> Credentials:
+    """Returns the credentials of one node of the URL.
 
-    A secret manager may have rewritten the URL with fewer nodes. The last node's account then stands for the others.
+    A secret manager may have rewritten the URL with fewer nodes. The last node's credentials then stand for the others.
     """
     urls = node_urls(text)
-    return account_in(urls[min(node_index, len(urls) - 1)])
+    return credentials_in(urls[min(node_index, len(urls) - 1)])

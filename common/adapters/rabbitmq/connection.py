@@ -150,7 +150,7 @@ class Session:
                 if message.delivery_tag:  # a message has arrived since the count
                     await channel.basic_nack(message.delivery_tag, requeue=True)
         except ChannelAccessRefused:
-            # This account may only publish. Don't ask again, because each refusal closes the channel.
+            # This user may only publish. Don't ask again, because each refusal closes the channel.
             self._unreadable_queues.add(name)
 
     @asynccontextmanager
@@ -210,7 +210,7 @@ class _Connector:
         return await addresses.race(ips, try_address, _close_unused, head_start_seconds=LOGIN_SECONDS)
 
     async def _try_address(self, url: URL, ip: str) -> _ConnectedNode:
-        """Logs in. Repeats a refused login once if a secret manager has written a new account meanwhile."""
+        """Logs in. Repeats a refused login once if a secret manager has written new credentials meanwhile."""
         login = self._broker.logins[url]
         return await login.attempt(lambda: self._log_in(url, ip), _is_refused_login)
 
@@ -235,9 +235,9 @@ class _Connector:
 
     def _build_connection(self, url: URL, ip: str) -> Connection:
         target = url.with_host(ip)
-        renewed_account = self._broker.logins[url].renewed
-        if renewed_account:
-            user, password = renewed_account
+        renewed_credentials = self._broker.logins[url].renewed
+        if renewed_credentials:
+            user, password = renewed_credentials
             target = target.with_user(user).with_password(password)
 
         connection = Connection(target, client_properties={"connection_name": self._connection_name})

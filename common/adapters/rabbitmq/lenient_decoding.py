@@ -2,7 +2,7 @@
 
 Its decoder fails on text that isn't UTF-8 and on times after the year 9999 (such as milliseconds since 1970, which
 other clients send), and then closes the whole connection. The broker would deliver the same message again and again,
-and no worker would get past it. So one message from any account that may publish would stop a whole priority. The error
+and no worker would get past it. So one message from any user that may publish would stop a whole priority. The error
 is raised while the frame is read, before aio-pika hands over a message that could be rejected, and pamqp has no option
 for it. tests/integration/adapters/test_unreadable_messages.py sends such messages.
 """

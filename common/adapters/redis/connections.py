@@ -22,9 +22,9 @@ from redis.asyncio.sentinel import MasterNotFoundError
 from redis.exceptions import AuthenticationError, NoPermissionError, RedisError, ResponseError
 
 from common.adapters.addresses import Address, Addresses
-from common.adapters.redis.url import Host, read_url, sentinel_account_in
+from common.adapters.redis.url import Host, read_url, sentinel_credentials_in
 from common.domain.diagnosis import Diagnosis
-from common.runtime.logins import Login, account_in
+from common.runtime.logins import Login, credentials_in
 
 CONNECTIONS = 32
 _DEFAULTS: dict[str, Any] = {
@@ -66,8 +66,8 @@ class RedisServers:
 
     def __init__(self, url: str, ca_file: Path | None) -> None:
         self._url = read_url("REDIS_URL", url)
-        self._options = self._url.options | {"login": Login(url, parse=account_in)}
-        self._sentinel_options = self._url.sentinel_login | {"login": Login(url, parse=sentinel_account_in)}
+        self._options = self._url.options | {"login": Login(url, parse=credentials_in)}
+        self._sentinel_options = self._url.sentinel_login | {"login": Login(url, parse=sentinel_credentials_in)}
         # These are the sentinels' addresses if the URL names a primary, and otherwise the server's own.
         self._addresses = Addresses(self._url.hosts)
         self._tls = _tls_context(self._url.tls, ca_file)

@@ -1,4 +1,4 @@
-"""Render calls in Redis, with the commands that the programs' account has.
+"""Render calls in Redis, with the commands that the programs' Redis user may run.
 
 So there are no lists, and no DEL.
 

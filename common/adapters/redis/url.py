@@ -13,7 +13,7 @@ from redis.asyncio.connection import SSLConnection, parse_url
 
 from common.errors import WrongConfiguration
 from common.observability.telemetry import log
-from common.runtime.logins import Account
+from common.runtime.logins import Credentials
 
 # The SDK's other options can't be written as text, or change the responses that the adapters expect.
 _USABLE = re.compile(
@@ -68,8 +68,8 @@ def read_url(variable: str, url: str) -> RedisUrl:
     )
 
 
-def sentinel_account_in(url: str) -> Account:
-    """Returns the sentinels' account.
+def sentinel_credentials_in(url: str) -> Credentials:
+    """Returns the sentinels' credentials.
 
     Unlike `read_url`, it takes any text and logs nothing.
     """

@@ -17,7 +17,7 @@ from asyncpg import connect_utils
 
 from common.errors import WrongConfiguration
 from common.runtime.connections import trusting
-from common.runtime.logins import Login, account_in
+from common.runtime.logins import Login, credentials_in
 
 VERIFYING = ("verify-ca", "verify-full")
 ENCRYPTING = ("require", *VERIFYING)
@@ -85,7 +85,7 @@ def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
     prepares = _take_switch(asked, "prepared_statements")
     return PostgresUrl(
         dsn=f"{server}?{urlencode(asked, safe='/', quote_via=quote)}" if asked else server,
-        login=Login(url, parse=account_in),
+        login=Login(url, parse=credentials_in),
         hosts=_hosts(server, asked),
         target=asked.get("target_session_attrs") or os.environ.get("PGTARGETSESSIONATTRS"),
         tls=tls,
