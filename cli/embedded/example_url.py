@@ -28,7 +28,7 @@ def example_url(settings: Settings) -> str | None:
         source = settings.sources[name]
         if not source.public or not source.folder:
             continue
-        path = _find_picture(source.folder, hidden=own_folders(source, settings, settings.data_dir))
+        path = _find_picture(source.folder, excluded=own_folders(source, settings, settings.data_dir))
         if path:
             return f"{settings.base_url}{PREFIX}{name}/{path}?w=400"
     return None
@@ -50,9 +50,9 @@ def how_to_see(settings: Settings) -> str:
     return text
 
 
-def _find_picture(root: Path, hidden: Sequence[Path]) -> str | None:
+def _find_picture(root: Path, excluded: Sequence[Path]) -> str | None:
     """Returns the encoded path of a picture that the source shows."""
-    entries = _entries(root, {os.path.realpath(folder) for folder in hidden})
+    entries = _entries(root, {os.path.realpath(folder) for folder in excluded})
     for file in islice(entries, MAX_SEARCHED):
         with suppress(OSError, UnicodeError, ImageNotFound):
             if not file.is_symlink() and is_picture(file):
@@ -62,10 +62,10 @@ def _find_picture(root: Path, hidden: Sequence[Path]) -> str | None:
     return None
 
 
-def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
+def _entries(root: Path, excluded: set[str]) -> Iterator[Path]:
     """Yields the files below `root`, and the folders too, so that a limit on the entries also limits empty folders."""
     for parent, folders, files in os.walk(root):
-        if os.path.realpath(parent) in hidden:
+        if os.path.realpath(parent) in excluded:
             folders.clear()
             continue
         folders[:] = sorted(name for name in folders if not is_left_out(Path(name), ()))

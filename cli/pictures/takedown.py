@@ -96,11 +96,11 @@ def _print_ended(takedown: Takedown) -> None:
         key = f" {printable(image['key'])}" if image["key"] else ""
         kind = " (a source's copy)" if image["is_copy"] else ""
         typer.echo(f"{state}: {image['id']}{key}{kind}")
-    hidden = takedown["hidden_file"]
-    sources = "all sources" if hidden["binds_all"] else "its sources"
+    hidden_file = takedown["hidden_file"]
+    sources = "all sources" if hidden_file["binds_all"] else "its sources"
     typer.echo(
-        f"The account {printable(hidden['owner'])} and {sources} refuse the file, "
-        f"until the takedown {hidden['image_id']} is lifted."
+        f"The account {printable(hidden_file['owner'])} and {sources} refuse the file, "
+        f"until the takedown {hidden_file['image_id']} is lifted."
     )
 
 

@@ -13,7 +13,7 @@ from common.domain.images.hidden_files import HiddenFile
 
 
 class HiddenFileStore(Protocol):
-    async def add_hidden_file(self, hidden: HiddenFile) -> None:
+    async def add_hidden_file(self, hidden_file: HiddenFile) -> None:
         """Stores the record, unless its image has one already."""
 
     async def hidden_file(self, image_id: UUID) -> HiddenFile | None:
@@ -25,5 +25,5 @@ class HiddenFileStore(Protocol):
     async def list_hidden_files(self, owner: str | None, *, after: UUID | None, limit: int) -> Sequence[HiddenFile]:
         """Returns the owner's records (None: everybody's) in the order of their image ids, beginning behind `after`."""
 
-    async def remove_hidden_file(self, hidden: HiddenFile, *, with_admins: bool = True) -> None:
+    async def remove_hidden_file(self, hidden_file: HiddenFile, *, with_admins: bool = True) -> None:
         """Removes the record, and the owner's others with the same hash. Those that `binds_all` only `with_admins`."""

@@ -45,6 +45,6 @@ class ImageKeyStore(Protocol):
 
         Returns None if the image is gone, or isn't a copy.
 
-        A copy with tags, metadata, a focus, a named rendition, or a link that was issued or served is only hidden.
+        A copy with tags, metadata, a focus, a named rendition, or a link that was issued or served is only retired.
         A concurrent call that pins it either keeps the copy or finds no image.
         """

@@ -169,7 +169,7 @@ class ImageStore(Protocol):
         calls, one succeeds.
         """
 
-    async def take_down(self, hidden: HiddenFile) -> list[Image]:
+    async def take_down(self, hidden_file: HiddenFile) -> list[Image]:
         """Records a hidden file, and ends its images in the same transaction. Returns the images that it has ended.
 
         Those are the owner's images of that file with their earlier versions, and with `binds_all` every source's

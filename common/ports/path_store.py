@@ -42,7 +42,7 @@ class PathState(NamedTuple):
 class Committed(NamedTuple):
     """The outcome of a fetch that counted, or that has found a refused file and so changed nothing.
 
-    `holder`: the image that has the key afterwards. `withdrawn`: the copy that was deleted or hidden.
+    `holder`: the image that has the key afterwards. `withdrawn`: the copy that was deleted or retired.
     """
 
     holder: Upload | None
@@ -69,13 +69,13 @@ class PathStore(Protocol):
         Returns None if a purge or a later fetch has outdated the finding.
 
         If the file is gone, this does what `ImageKeyStore.discard_copy` does. If it is only withheld, the copy is
-        hidden and never deleted. It leaves an upload alone.
+        retired and never deleted. It leaves an upload alone.
         """
 
     async def sample_copies(self, owner: str, key_prefix: str, lookback: timedelta, limit: int) -> list[Upload]:
         """Returns up to `limit` copies under the prefix whose origin has shown them within `lookback`, at random.
 
-        It leaves out hidden and purged copies, and those by query or by spelling.
+        It leaves out retired and purged copies, and those by query or by spelling.
         """
 
     async def note_purge(self, owner: str, key: str) -> None:
@@ -87,7 +87,7 @@ class PathStore(Protocol):
     async def mark_purged(self, image_id: UUID, copy: OriginCopy) -> None:
         """Stores the state of a purged copy.
 
-        The version stays. Does nothing if the image is gone, hidden, or no copy.
+        The version stays. Does nothing if the image is gone, retired, or no copy.
         """
 
     async def forget_paths(self, fetches_kept: timedelta, purges_kept: timedelta, limit: int) -> int:

@@ -68,7 +68,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
         from common.adapters.origins.s3 import S3Origin
 
         store = store_of(source, settings)
-        hidden = own_prefixes(source, settings)
+        excluded = own_prefixes(source, settings)
         keys = store.minio_access_key.get_secret_value(), store.minio_secret_key.get_secret_value()
         account = keys if store.uses_minio_keys else None
         origin = S3Origin(
@@ -78,7 +78,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
             source.bucket,
             limit,
             ca_file,
-            hidden,
+            excluded,
             missing=source.missing,
             addressing_style=store.s3_addressing_style,
             is_own_store=settings.uses_s3 and store.minio_endpoint == settings.minio_endpoint,

@@ -17,7 +17,7 @@ from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.paid_ports import paid_ports
 from gateway.rate_limit import check_rate
-from gateway.tickets.check_ticket import check_owners_rate, hiding_the_owner
+from gateway.tickets.check_ticket import anonymous_errors, check_owners_rate
 
 # A picture counts as at least this much of a preset's `max_bytes`, so that tiny ones can't fill the database.
 MIN_COUNTED_BYTES = 16 * 1024
@@ -43,7 +43,7 @@ class AnonymousLimits:
         """
         client = Payer(f"{self._source.name} at {address}", Party.STRANGERS)
         await check_rate(self._ports, self._limits, client)
-        with hiding_the_owner():
+        with anonymous_errors():
             async with (
                 self._limits.ticket_uploads.slot(client) if address else nullcontext(),
                 self._limits.uploads.slot(self.payer),

@@ -37,7 +37,7 @@ NO_SOURCE = f"This copy's file isn't stored, and no source in this program's set
 
 
 async def discard_copy(ports: Ports, image_id: UUID) -> None:
-    """Deletes a copy, or hides it if it is pinned.
+    """Deletes a copy, or retires it if it is pinned.
 
     The next request for its path fetches the file again.
     """

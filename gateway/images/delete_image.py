@@ -39,7 +39,7 @@ _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
 async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
     """Deletes an image, and puts its earlier versions into the trash.
 
-    If only the object store is unavailable, the image is still hidden, and a worker removes its objects later.
+    If only the object store is unavailable, the image is still out of sight, and a worker removes its objects later.
 
     Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is
     unavailable.

@@ -19,12 +19,12 @@ async def refuse_file(ports: Ports, principal: Principal, image_id: UUID) -> Hid
     Raises ImageNotFound if the caller can't see the image.
     """
     image = await get_image(ports, principal, image_id)
-    hidden = HiddenFile.of(image, datetime.now(UTC))
+    hidden_file = HiddenFile.of(image, datetime.now(UTC))
     if earlier := await ports.hidden_files.hidden_file(image.id):
         return earlier
-    await ports.hidden_files.add_hidden_file(hidden)
+    await ports.hidden_files.add_hidden_file(hidden_file)
     await record_action(ports, principal.actor, Action.FILE_REFUSE, image.owner, image.id)
-    return hidden
+    return hidden_file
 
 
 async def allow_file(ports: Ports, principal: Principal, image_id: UUID) -> HiddenFile:
@@ -32,12 +32,12 @@ async def allow_file(ports: Ports, principal: Principal, image_id: UUID) -> Hidd
 
     Raises ImageNotFound if there is none that the caller can see, and Forbidden for an admin's takedown.
     """
-    hidden = await ports.hidden_files.hidden_file(image_id)
-    if hidden is None or not principal.may_see(hidden.owner):
+    hidden_file = await ports.hidden_files.hidden_file(image_id)
+    if hidden_file is None or not principal.may_see(hidden_file.owner):
         raise ImageNotFound("No file is refused under this id. Use the id that the 409 names.")
-    if hidden.binds_all and not principal.is_admin:
+    if hidden_file.binds_all and not principal.is_admin:
         raise Forbidden("An admin has taken this file down, so only an admin can allow it again.")
-    await ports.hidden_files.remove_hidden_file(hidden, with_admins=principal.is_admin)
-    await record_action(ports, principal.actor, Action.FILE_ALLOW, hidden.owner, image_id)
+    await ports.hidden_files.remove_hidden_file(hidden_file, with_admins=principal.is_admin)
+    await record_action(ports, principal.actor, Action.FILE_ALLOW, hidden_file.owner, image_id)
     log.info("hidden file allowed", image_id=str(image_id))
-    return hidden
+    return hidden_file

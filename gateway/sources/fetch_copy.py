@@ -70,7 +70,7 @@ def belongs_at_path(path: SourcePath, upload: Upload) -> bool:
     """
     if upload.copy is None:
         return True
-    if path.source.origin is None or path.source.hides(path.path):
+    if path.source.origin is None or path.source.ignores(path.path):
         return False
     return upload.copy.validator.startswith(path.fingerprint)
 
@@ -338,7 +338,7 @@ class CopyFetcher:
     async def _commit_missing(self, fetch: Fetch, *, is_withheld: bool = False) -> None:
         """Commits that the origin has no file, which withdraws the path's copy. Raises Overtaken.
 
-        `is_withheld`: the origin hasn't reported the file as missing, so the copy is only hidden.
+        `is_withheld`: the origin hasn't reported the file as missing, so the copy is only retired.
         """
         await self._commit(fetch, sha256="", validator="", is_withheld=is_withheld)
 

@@ -155,7 +155,7 @@ class Watermarks:
         paid = self._paid_by(ANY_VISITOR)
         current = await find_mark(paid, mark.owner, mark.id)
         path_states = [await paid.paths.look_up(mark.owner, each.key) for each in {path, last_mark.path}]
-        # A copy whose file the origin has lost is marked as hidden. A copy that the owner has deleted is gone.
+        # A copy whose file the origin has lost is retired. A copy that the owner has deleted is gone.
         if current is None or current.copy is None or not current.copy.is_hidden:
             return False
         was_purged = any(state.purged_at and state.purged_at >= mark.copy.checked_at for state in path_states)

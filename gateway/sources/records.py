@@ -9,17 +9,17 @@ A path's state is stored in the database. It follows from the image that has the
 |----------|-------------------------|--------------------------------------------------|------------------------------|
 | unknown  | missing                 | the origin's file, or why there is none          | copied                       |
 | copied   | a copy                  | the copy. After `max_age`, or for a new version, | copied. If the file is gone: |
-|          |                         | the origin is asked first                        | unknown, or hidden if pinned |
+|          |                         | the origin is asked first                        | unknown; retired if pinned   |
 | purged   | a copy with `purged_at` | the origin's file, or why there is none          | the same                     |
-| hidden   | a copy that `is_hidden` | the origin's file, or why there is none          | copied                       |
+| retired  | a copy that `is_hidden` | the origin's file, or why there is none          | copied                       |
 | uploaded | an upload               | the upload. The origin isn't asked               | stays                        |
 
 A purge changes the state `copied` to `purged`. An upload changes any state to `uploaded`, and deleting the image
-changes any state to `unknown`. If the origin refuses the file, the state becomes `hidden`, unless the origin refuses
+changes any state to `unknown`. If the origin refuses the file, the state becomes `retired`, unless the origin refuses
 other files too (see firewalls.py).
 
 A record only saves work, and may be dropped at any time. While it has a *failure*, requests for an unknown, purged or
-hidden path get that error without asking the origin. While it has a *pause*, requests for a copied path get the copy
+retired path get that error without asking the origin. While it has a *pause*, requests for a copied path get the copy
 without asking. A purge drops the record. tests/unit/sources/test_path_model.py checks these rules.
 """
 

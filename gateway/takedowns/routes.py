@@ -109,7 +109,7 @@ async def _take_down(gateway: Gateway, caller: Principal, file: HiddenFile, reas
     sources = [each for each in settings.named_sources.values() if caller.may_see(each.owner)]
     done = await take_down(gateway.ports, caller, file, reason, sources, settings.signing_keys)
     resource = TakedownResource(
-        hidden_file=HiddenFileResource.of(done.hidden),
+        hidden_file=HiddenFileResource.of(done.hidden_file),
         ended=[EndedImage.of(image) for image in done.ended],
         tags=done.tags,
         remaining=_remainders(done),

@@ -39,7 +39,7 @@ class TakenDown(NamedTuple):
         watermarking: The names of the sources whose `defaults` draw one of them by its id.
     """
 
-    hidden: HiddenFile
+    hidden_file: HiddenFile
     ended: list[Image]
     tags: list[str]
     other_files: list[UUID]
@@ -55,10 +55,10 @@ async def file_of_image(ports: Ports, principal: Principal, image_id: UUID) -> H
     """
     # The row is read, because a cached image may have the key from before a move.
     image = await ports.images.upload(image_id)
-    hidden = file_of(image) if image else await ports.hidden_files.hidden_file(image_id)
-    if hidden is None or not principal.may_see(hidden.owner) or hidden.sha256 is None:
+    hidden_file = file_of(image) if image else await ports.hidden_files.hidden_file(image_id)
+    if hidden_file is None or not principal.may_see(hidden_file.owner) or hidden_file.sha256 is None:
         raise ImageNotFound
-    return hidden
+    return hidden_file
 
 
 def file_of(image: Upload) -> HiddenFile:
@@ -77,54 +77,56 @@ async def take_down(
 
     Raises Unavailable.
     """
-    hidden = replace(file, reason=reason or None, binds_all=principal.is_admin)
+    hidden_file = replace(file, reason=reason or None, binds_all=principal.is_admin)
     # Shielded, so that a client that gives up costs neither the audit trail's entries nor the announcements.
-    ended = await asyncio.shield(_end_images(ports, principal, hidden))
+    ended = await asyncio.shield(_end_images(ports, principal, hidden_file))
 
     # A repeat ends nothing, but its caller may have lost the first response.
-    in_trash = ListFilter(owner=hidden.owner, sha256=hidden.sha256, trashed=True)
+    in_trash = ListFilter(owner=hidden_file.owner, sha256=hidden_file.sha256, trashed=True)
     images: list[Upload] = [*ended, *await ports.catalog.page(in_trash, before=None, limit=MAX_LISTED)]
-    if hidden.key:
-        versions = await ports.keys.versions(hidden.owner, hidden.key, MAX_LISTED, trashed=True)
+    if hidden_file.key:
+        versions = await ports.keys.versions(hidden_file.owner, hidden_file.key, MAX_LISTED, trashed=True)
         images += [each for each in versions if each.is_trashed]
 
-    mark_ids = list(dict.fromkeys([hidden.image_id, *(image.id for image in images)]))
+    mark_ids = list(dict.fromkeys([hidden_file.image_id, *(image.id for image in images)]))
     watermarked: list[UUID] = []
     for mark_id in mark_ids:
         if len(watermarked) < MAX_WATERMARKED:
             watermarked += await ports.images.bearing_mark(mark_id, MAX_WATERMARKED - len(watermarked))
     return TakenDown(
-        hidden=await ports.hidden_files.hidden_file(hidden.image_id) or hidden,
+        hidden_file=await ports.hidden_files.hidden_file(hidden_file.image_id) or hidden_file,
         ended=ended,
-        tags=_tags(link_keys, hidden, images),
-        other_files=await _with_allowed_files(ports, hidden, images),
+        tags=_tags(link_keys, hidden_file, images),
+        other_files=await _with_allowed_files(ports, hidden_file, images),
         watermarked=list(dict.fromkeys(watermarked)),
         has_more_watermarked=len(watermarked) == MAX_WATERMARKED,
         watermarking=[source.name for source in sources if _draws_one_of(source, mark_ids)],
     )
 
 
-async def _end_images(ports: Ports, principal: Principal, hidden: HiddenFile) -> list[Image]:
-    ended = await ports.images.take_down(hidden)
+async def _end_images(ports: Ports, principal: Principal, hidden_file: HiddenFile) -> list[Image]:
+    ended = await ports.images.take_down(hidden_file)
     for image in ended:
         await record_image_action(ports, principal.actor, Action.IMAGE_TAKEDOWN, image)
-    if hidden.image_id not in [image.id for image in ended]:
+    if hidden_file.image_id not in [image.id for image in ended]:
         # The image was in the trash already, or the file has none. Caches may still have its path.
-        await record_action(ports, principal.actor, Action.IMAGE_TAKEDOWN, hidden.owner, hidden.image_id)
-        await ports.events.add_invalidation(hidden.owner, hidden.image_id, [hidden.key] if hidden.key else [])
+        await record_action(ports, principal.actor, Action.IMAGE_TAKEDOWN, hidden_file.owner, hidden_file.image_id)
+        await ports.events.add_invalidation(
+            hidden_file.owner, hidden_file.image_id, [hidden_file.key] if hidden_file.key else []
+        )
     await announce_images(ports, ended)
-    log.info("file taken down", image_id=str(hidden.image_id), images=len(ended))
+    log.info("file taken down", image_id=str(hidden_file.image_id), images=len(ended))
     return ended
 
 
-async def _with_allowed_files(ports: Ports, hidden: HiddenFile, images: Sequence[Upload]) -> list[UUID]:
+async def _with_allowed_files(ports: Ports, hidden_file: HiddenFile, images: Sequence[Upload]) -> list[UUID]:
     """Returns an image for each other file among these, unless that was taken down too."""
-    by_file = {image.sha256: image.id for image in images if image.sha256 != hidden.sha256}
+    by_file = {image.sha256: image.id for image in images if image.sha256 != hidden_file.sha256}
     return [image_id for image_id in by_file.values() if await ports.hidden_files.hidden_file(image_id) is None]
 
 
-def _tags(link_keys: Sequence[bytes], hidden: HiddenFile, images: Sequence[Upload]) -> list[str]:
-    tags = tags_to_purge(link_keys, hidden.owner, [hidden.image_id], [hidden.key])
+def _tags(link_keys: Sequence[bytes], hidden_file: HiddenFile, images: Sequence[Upload]) -> list[str]:
+    tags = tags_to_purge(link_keys, hidden_file.owner, [hidden_file.image_id], [hidden_file.key])
     for image in images:
         tags += tags_to_purge(link_keys, image.owner, [image.id], [image.own_key])
     return list(dict.fromkeys(tags))

@@ -44,13 +44,13 @@ async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_dire
 @asynccontextmanager
 async def upload_slot(limits: WorkLimits, ticket: Ticket) -> AsyncIterator[None]:
     """Holds a slot for a holder's upload."""
-    with hiding_the_owner():
+    with anonymous_errors():
         async with limits.ticket_uploads.slot(ticket.payer), limits.uploads.slot(ticket.holders):
             yield
 
 
 @contextmanager
-def hiding_the_owner() -> Iterator[None]:
+def anonymous_errors() -> Iterator[None]:
     """Rewords the block's errors that would tell an anonymous client about the owner or other clients."""
     try:
         yield

@@ -115,7 +115,7 @@ async def test_withdrawing_deletes_only_a_copy_without_the_owners_work(images, w
     assert await images.is_pinned(copy.id)
     assert not (await images.discard_copy(copy.id)).deleted
     found = await images.by_key("alice", KEY)
-    assert found.copy == COPY.hidden()
+    assert found.copy == COPY.retired()
 
 
 async def test_a_copy_is_found_while_it_waits_for_its_key(images):

@@ -11,7 +11,7 @@ from common.formats.header import Header
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.graphics import is_graphic
 from worker.imaging.encoding.own_palette import with_new_palette
-from worker.imaging.encoding.preparation import flattened, has_alpha, without_hidden_colours
+from worker.imaging.encoding.preparation import flattened, has_alpha, without_invisible_colours
 from worker.imaging.encoding.webp import may_win_without_loss
 from worker.imaging.output import Output
 from worker.imaging.reuse import bare_original
@@ -70,7 +70,7 @@ def _has_shrunk_palette(image: Image.Image, header: Header) -> bool:
 
 
 def _prepared(image: Image.Image, background: str | None) -> Image.Image:
-    return flattened(image, f"#{background}") if background else without_hidden_colours(image)
+    return flattened(image, f"#{background}") if background else without_invisible_colours(image)
 
 
 def _is_transparent(image: Image.Image) -> bool:

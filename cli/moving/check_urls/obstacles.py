@@ -6,7 +6,7 @@ The report counts equal texts together, so a text leaves out details such as siz
 from cli.moving.check_urls.trials import address_root
 from common.dialects.unsigned_steps import FURTHER_STEPS, step_of
 from common.domain.images.label_checks import folded
-from common.domain.sources.hidden_files import can_be_shown, is_hidden_path
+from common.domain.sources.ignored_files import can_be_shown, is_ignored_path
 from common.domain.sources.source import SourcePath
 from common.errors import (
     ImageProcessorError,
@@ -17,7 +17,7 @@ from common.errors import (
     UnsupportedOptions,
 )
 
-HIDDEN_FILE = "a hidden file, as one whose name begins with a dot, or one in a recycle bin, snapshot or photo library"
+IGNORED_FILE = "a hidden file, as one whose name begins with a dot, or one in a recycle bin, snapshot or photo library"
 PRIVATE_SOURCE = "no signature, and the source isn't public: set its `public`"
 PRESETS_ONLY = "no signature and no preset: turn PRESETS_ONLY and IMGPROXY_ONLY_PRESETS off"
 
@@ -69,12 +69,12 @@ def uncovered_address(address: str) -> str:
     )
 
 
-def hidden_file(file: SourcePath) -> str:
+def ignored_file(file: SourcePath) -> str:
     """Describes a file that its source leaves out, and names the setting if that would show it."""
     folders = dict.fromkeys(folded(name) for name in file.path.split("/")[:-1] if can_be_shown(name))
     unlisted = [name for name in folders if name not in file.source.dot_folders]
-    if not unlisted or _SECRET_FOLDERS.intersection(unlisted) or is_hidden_path(file.path, folders):
-        return HIDDEN_FILE
+    if not unlisted or _SECRET_FOLDERS.intersection(unlisted) or is_ignored_path(file.path, folders):
+        return IGNORED_FILE
     return f"a hidden folder: if visitors may see it, add {', '.join(unlisted)} to the source's `dot_folders`"
 
 

@@ -284,12 +284,12 @@ class Judge:
         seconds_left(parsed.options.expires_at)  # raises LinkExpired
         if parsed.options.is_file:
             if not parsed.source.may_send_unchanged(parsed.path):
-                raise ImageNotFound(obstacles.hidden_file(parsed.source_path))
+                raise ImageNotFound(obstacles.ignored_file(parsed.source_path))
             return
 
         for file in (parsed.source_path, *parsed.mark_paths):
-            if file.source.hides(file.path):
-                raise ImageNotFound(obstacles.hidden_file(file))
+            if file.source.ignores(file.path):
+                raise ImageNotFound(obstacles.ignored_file(file))
 
         parsed.source.key_of(parsed.path)  # raises InvalidPath
         original = _typical_original(trial, parsed)

@@ -75,7 +75,7 @@ class Catalog:
     def is_selected(self, image_id: str) -> bool:
         return any(self._query_lines("selected WHERE id = ?", image_id))
 
-    def mark_hidden(self, image_id: str, sha256: str) -> None:
+    def mark_hidden_file(self, image_id: str, sha256: str) -> None:
         """Notes that this image, and any original with this checksum, was taken down or shows a hidden area."""
         self._db.execute("INSERT OR IGNORE INTO hidden VALUES (?, ?)", (image_id, sha256))
 

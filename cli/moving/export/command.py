@@ -17,7 +17,7 @@ from cli.messages import RequestFailed, WrongUsage, printable
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.copy_files import ExportRun
 from cli.moving.export.destinations import Destination, has_file, open_destination, skipping_bad_name
-from cli.moving.export.hidden_pictures import mark_hidden
+from cli.moving.export.hidden_files import mark_hidden_files
 from cli.moving.export.unselected import check_same_service, examine_unselected, existing_image, is_replaced
 from cli.moving.importing.manifest import EARLIER, MANIFEST, PENDING, Line, read_manifest
 from cli.moving.importing.report import Tally, progress_bar
@@ -93,7 +93,7 @@ async def _export(
                 f"the account {account} has no such images; check --url, --owner and the filters. {NOT_EXPORTED_NOTE}"
             )
         await examine_unselected(client, catalog)
-        await mark_hidden(client, catalog, owner, selection.rendition)
+        await mark_hidden_files(client, catalog, owner, selection.rendition)
         check_same_service(catalog, location)
         tally.total = catalog.count_selected()
         with progress_bar(tally):

@@ -25,7 +25,7 @@ import typer
 from cli.messages import counted
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.destinations import Destination, has_file, skipping_bad_name
-from cli.moving.export.hidden_pictures import name_hidden_pictures
+from cli.moving.export.hidden_files import name_hidden_files
 from cli.moving.export.paths import fallback_paths_for, paths_for
 from cli.moving.importing.entry import BadFile
 from cli.moving.importing.manifest import (
@@ -92,7 +92,7 @@ class ExportRun:
             await self._run_stage(self._plan, self.catalog.selected())
             await self._save_lists(EARLIER, MANIFEST, PENDING)
             await self._run_stage(self._download, self.catalog.pending())
-            await name_hidden_pictures(self.destination, self.catalog, self.tally)
+            await name_hidden_files(self.destination, self.catalog, self.tally)
         except BaseException:
             # Record what was copied so far. If saving fails too, the next run still finds the new files in PENDING.
             with suppress(OSError, Unavailable):

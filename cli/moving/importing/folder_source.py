@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cli.moving.importing.entry import BadFile, Entry, NoPicture
 from cli.moving.push.find_files import find, format_of, should_send
-from common.domain.sources.hidden_files import is_library
+from common.domain.sources.ignored_files import is_library
 from common.formats import opt_ins_of
 
 DEFAULT_OPT_INS = opt_ins_of()

@@ -176,7 +176,7 @@ class Exported:
             with closing(sqlite3.connect("")) as keyless:
                 keyless.execute("CREATE TABLE lines (sha256, line)")
                 async for line in read_manifest(self.manifest):
-                    if is_left_out(PurePosixPath(line.path), self.exclude, skip_hidden=False):
+                    if is_left_out(PurePosixPath(line.path), self.exclude, skip_ignored=False):
                         continue
                     if line.key:
                         yield _entry_for(line, twin_count=0)

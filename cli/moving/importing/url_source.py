@@ -46,7 +46,7 @@ class UrlList:
 
     async def entries(self) -> AsyncGenerator[Entry]:
         for entry in read_list(self.path, self.options):
-            if not is_left_out(PurePosixPath(entry.key), self.exclude, skip_hidden=False):
+            if not is_left_out(PurePosixPath(entry.key), self.exclude, skip_ignored=False):
                 yield entry
 
     async def fetch(self, entry: Entry, scratch: Path) -> Path:

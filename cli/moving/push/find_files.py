@@ -18,7 +18,7 @@ from pathlib import Path, PurePath
 from cli.messages import counted
 from common.domain.images.label_checks import folded
 from common.domain.sources.file_types import extension_of
-from common.domain.sources.hidden_files import is_hidden_name, is_library, is_system_folder
+from common.domain.sources.ignored_files import is_ignored_name, is_library, is_system_folder
 from common.formats import Format, opt_ins_of
 from common.formats.check_upload import FileWindow, recognize
 
@@ -109,7 +109,7 @@ def is_picture(path: Path) -> bool:
 def find(paths: Sequence[Path], out: Path | None, exclude: Sequence[str] = ()) -> Iterator[FoundFile]:
     """Yields the given files, and all files in the given folders. Follows links to folders.
 
-    Leaves out the folder `out`, hidden files, and files that match a pattern of `exclude`. If several folders are
+    Leaves out the folder `out`, ignored files, and files that match a pattern of `exclude`. If several folders are
     given, each file's relative path begins with the name of its folder.
     """
     folders = {path for path in paths if path.is_dir()}
@@ -134,17 +134,19 @@ def _with_files_sorted(paths: Sequence[Path], folders: set[Path]) -> list[Path]:
     return [path if path in folders else next(sorted_files) for path in paths]
 
 
-def is_left_out(relative_path: PurePath, exclude: Sequence[str], *, skip_hidden: bool = True, folder: str = "") -> bool:
-    """Returns whether a file is excluded or hidden.
+def is_left_out(
+    relative_path: PurePath, exclude: Sequence[str], *, skip_ignored: bool = True, folder: str = ""
+) -> bool:
+    """Returns whether a file is excluded or ignored.
 
     Args:
         exclude: Patterns that match the end of the path, or of one of its folders, in any letter case.
-        skip_hidden: Also leave out names that begin with a dot, system folders, and a photo library's own files.
+        skip_ignored: Also leave out names that begin with a dot, system folders, and a photo library's own files.
         folder: The name of the folder in which the path begins.
     """
-    if skip_hidden:
+    if skip_ignored:
         for parent, name in pairwise((folder, *relative_path.parts)):
-            if is_hidden_name(name) or _is_internal(parent, name):
+            if is_ignored_name(name) or _is_internal(parent, name):
                 return True
     if not exclude:
         return False

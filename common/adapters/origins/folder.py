@@ -43,7 +43,7 @@ class _Piece(NamedTuple):
 class FolderOrigin:
     """Implements the port `LocalOrigin`. The files in the `excluded_folders` count as missing.
 
-    So do hidden files, unless only one of the `dot_folders` hides them.
+    So do ignored files, unless the only reason is one of the `dot_folders`.
     """
 
     def __init__(

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from common.adapters.files.store import BACKUP_ID
-from common.domain.sources.hidden_files import is_hidden_path
+from common.domain.sources.ignored_files import is_ignored_path
 from common.domain.sources.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed
 
@@ -44,7 +44,7 @@ class FolderRoot:
     Three kinds of files count as missing, by whatever path they are reached:
 
     - The files in the `excluded_folders`, which belong to this service or to private sources.
-    - The files that `is_hidden_path` names, such as dot files and the contents of recycle bins.
+    - The files that `is_ignored_path` names, such as dot files and the contents of recycle bins.
     - The files in a backup of this service.
     """
 
@@ -169,7 +169,7 @@ class FolderRoot:
 
         Returns a descriptor that `stack` closes, or None if the file counts as missing or isn't a regular file.
         """
-        if is_hidden_path(path, self._dot_folders):
+        if is_ignored_path(path, self._dot_folders):
             return None
         *folders, name = path.split("/")
         excluded = self._stat_excluded_folders()

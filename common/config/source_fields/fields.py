@@ -23,7 +23,7 @@ from common.dialects.imgix.times import time_in
 from common.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS
 from common.domain.images.label_checks import LONGEST_KEY, folded
 from common.domain.sources.file_types import FILE_TYPES, RUN_BY_BROWSERS
-from common.domain.sources.hidden_files import can_be_shown
+from common.domain.sources.ignored_files import can_be_shown
 from common.domain.sources.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter
 from common.formats import EXTENSIONS

@@ -48,19 +48,19 @@ class HiddenFile:
         )
 
 
-def check_not_hidden(hidden: HiddenFile | None) -> None:
+def check_not_hidden_file(hidden_file: HiddenFile | None) -> None:
     """Raises FileHidden if the store has found a record that forbids a file."""
-    if hidden is None:
+    if hidden_file is None:
         return
-    if hidden.sha256:
+    if hidden_file.sha256:
         raise FileHidden(
-            f"This file was taken down, or shows an area that was hidden, as the image {hidden.image_id}. "
+            f"This file was taken down, or shows an area that was hidden, as the image {hidden_file.image_id}. "
             "Use another file, such as the redacted copy. "
-            f"To show it again on purpose, the owner first sends DELETE {HIDDEN_FILES}/{hidden.image_id}."
+            f"To show it again on purpose, the owner first sends DELETE {HIDDEN_FILES}/{hidden_file.image_id}."
         )
     raise FileHidden(
-        f"The image {hidden.image_id} has a hidden area, and any replacement could show it again. "
-        f"To replace it on purpose, the owner first sends DELETE {HIDDEN_FILES}/{hidden.image_id}."
+        f"The image {hidden_file.image_id} has a hidden area, and any replacement could show it again. "
+        f"To replace it on purpose, the owner first sends DELETE {HIDDEN_FILES}/{hidden_file.image_id}."
     )
 
 

@@ -44,7 +44,8 @@ class OriginCopy:
             ETag.
         checked_at: When the origin was last asked.
         purged_at: When the copy was purged, if the origin hasn't responded since.
-        is_hidden: The origin's file is gone or withheld, so the path doesn't show the copy.
+        is_hidden: The copy is retired: the origin's file is gone or withheld, so the path doesn't show it. The status
+            cache shares this name with other releases.
     """
 
     validator: str
@@ -52,7 +53,7 @@ class OriginCopy:
     purged_at: datetime | None = None
     is_hidden: bool = False
 
-    def hidden(self) -> "OriginCopy":
+    def retired(self) -> "OriginCopy":
         """Returns the copy after its path has stopped showing it. Without a validator, it belongs to no origin."""
         return replace(self, validator="", is_hidden=True)
 

@@ -20,7 +20,7 @@ class Finding:
         sha256: That of the file, or empty if the file is gone.
         validator: Tells later whether the file has changed. It has the form of a copy's validator.
         known_id: The copy that had the key when the fetch began.
-        is_withheld: The origin refuses the file without saying that it is gone, so its copy is only hidden.
+        is_withheld: The origin refuses the file without saying that it is gone, so its copy is only retired.
     """
 
     owner: str

@@ -21,7 +21,7 @@ from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.processings.processing import Processing
 from common.domain.sources.cloudinary import Cloud, is_free, is_overwritten
 from common.domain.sources.file_types import extension_of
-from common.domain.sources.hidden_files import is_hidden_path, without_dot_folders
+from common.domain.sources.ignored_files import is_ignored_path, without_dot_folders
 from common.errors import InvalidPath
 from common.formats import MEASURED_EXTENSIONS, opt_ins_of
 
@@ -120,9 +120,9 @@ class Source:
         """Whether a decoded path lies within a private source."""
         return bool(self.private_paths) and normalize_for_matching(path).startswith(self.private_paths)
 
-    def hides(self, path: str) -> bool:
+    def ignores(self, path: str) -> bool:
         """Whether the origin is a folder, and its file at a decoded path is a dot file, recycled or the like."""
-        return self.is_folder and is_hidden_path(path, self.dot_folders)
+        return self.is_folder and is_ignored_path(path, self.dot_folders)
 
     def has_listed_extension(self, path: str) -> bool:
         """Whether the extension of a decoded path is listed in `files`."""
@@ -140,7 +140,7 @@ class Source:
         if self.is_web and not self.has_listed_extension(name.partition(";")[0]):
             return False
         has_dot_name = any(each.startswith(".") for each in without_dot_folders(path, self.dot_folders))
-        return not (has_dot_name or self.hides(path) or self.is_private_path(path))
+        return not (has_dot_name or self.ignores(path) or self.is_private_path(path))
 
     def can_rasterize(self, path: str) -> bool:
         """Whether a decoded path names a PDF, a video or a raw file of which the source shows pictures."""
@@ -238,7 +238,7 @@ class SourcePath(NamedTuple):
 def path_of_copy(sources: Iterable[Source], upload: Upload) -> SourcePath | None:
     """Returns the path from which a copy was fetched.
 
-    Returns None for an upload, a hidden copy, and the copy of a path with a query or a special spelling.
+    Returns None for an upload, a retired copy, and the copy of a path with a query or a special spelling.
     """
     if upload.copy is None or upload.key is None or DIGEST_MARK in upload.key:
         return None

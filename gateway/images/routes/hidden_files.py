@@ -20,7 +20,7 @@ from gateway.requests.parameters import Cursor, Limit
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
 
-HiddenImageId = Annotated[UUID, Path(), BeforeValidator(image_id_of)]
+ImageIdInPath = Annotated[UUID, Path(), BeforeValidator(image_id_of)]
 
 
 class HiddenFileResource(BaseModel):
@@ -35,8 +35,8 @@ class HiddenFileResource(BaseModel):
     created_at: datetime | None
 
     @classmethod
-    def of(cls, hidden: HiddenFile) -> Self:
-        return cls.model_validate(hidden, from_attributes=True)
+    def of(cls, hidden_file: HiddenFile) -> Self:
+        return cls.model_validate(hidden_file, from_attributes=True)
 
 
 class HiddenFilePage(BaseModel):
@@ -72,16 +72,16 @@ async def hidden_file_page(
     return json_response(HiddenFilePage(items=items, next_cursor=next_cursor), NOT_CACHED)
 
 
-async def refuse_hidden_file(caller: Caller, gateway: InGateway, image_id: HiddenImageId) -> Response:
+async def refuse_hidden_file(caller: Caller, gateway: InGateway, image_id: ImageIdInPath) -> Response:
     """From now on, uploading, restoring or moving this image's file gets `409` in its account."""
     async with gateway.limits.changes.slot(caller.payer):
-        hidden = await refuse_file(gateway.ports, caller, image_id)
-    return json_response(HiddenFileResource.of(hidden))
+        hidden_file = await refuse_file(gateway.ports, caller, image_id)
+    return json_response(HiddenFileResource.of(hidden_file))
 
 
-async def allow_hidden_file(caller: Caller, gateway: InGateway, image_id: HiddenImageId) -> Response:
+async def allow_hidden_file(caller: Caller, gateway: InGateway, image_id: ImageIdInPath) -> Response:
     """Allow the file again. The `409` names the id, which also works after the image is deleted. \
 Only an admin can lift an admin's takedown."""
     async with gateway.limits.changes.slot(caller.payer):
-        hidden = await allow_file(gateway.ports, caller, image_id)
-    return json_response(HiddenFileResource.of(hidden))
+        hidden_file = await allow_file(gateway.ports, caller, image_id)
+    return json_response(HiddenFileResource.of(hidden_file))

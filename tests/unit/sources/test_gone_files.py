@@ -167,7 +167,7 @@ async def test_a_purge_behind_a_firewall_takes_only_that_picture():
 async def test_an_earlier_copy_of_a_recycled_file_is_not_shown():
     async with shop(origin="/photos/") as world:
         world.origin.files["@Recycle/a.jpg"] = OLD
-        with patch("common.domain.sources.hidden_files.SYSTEM_FOLDERS", ()):
+        with patch("common.domain.sources.ignored_files.SYSTEM_FOLDERS", ()):
             await shown(world, "/s/shop/@Recycle/a.jpg?w=32")
         del world.origin.files["@Recycle/a.jpg"]
         assert await status(world, "/s/shop/@Recycle/a.jpg?w=32") == 404

@@ -1,8 +1,8 @@
 """Encodes pictures in every format, without the original's metadata.
 
 Keeps alpha if the format has it (in a GIF, all or nothing), and otherwise puts the picture on white. Never writes the
-colours that full transparency hides. Several frames become an animation if the format has animations. Takes the frames
-one by one, so that only a few are in memory.
+invisible colours of transparent pixels. Several frames become an animation if the format has animations. Takes the
+frames one by one, so that only a few are in memory.
 """
 
 import io
@@ -22,7 +22,7 @@ from worker.imaging.encoding.jpeg import write_jpeg
 from worker.imaging.encoding.jxl import write_jxl
 from worker.imaging.encoding.options import EncoderOptions
 from worker.imaging.encoding.png import write_apng, write_png
-from worker.imaging.encoding.preparation import flattened, with_colours_spread, without_hidden_colours
+from worker.imaging.encoding.preparation import flattened, with_colours_spread, without_invisible_colours
 from worker.imaging.encoding.tiff import write_tiff
 from worker.imaging.encoding.webp import write_webp
 
@@ -51,14 +51,14 @@ def colour_below(kind: Format, background: str | None) -> str | None:
 
 
 def _prepare_transparency(frame: Frame, kind: Format, options: EncoderOptions) -> Frame:
-    """Puts the frame on its background, or else replaces the colours that its transparency hides."""
+    """Puts the frame on its background, or else replaces its invisible colours."""
     background = colour_below(kind, options.background)
     if background:
         image = flattened(frame.image, colour=f"#{background}")
     elif _needs_colours_spread(kind, options):
         image = with_colours_spread(frame.image)
     else:
-        image = without_hidden_colours(frame.image)
+        image = without_invisible_colours(frame.image)
     return replace(frame, image=image)
 
 

@@ -34,7 +34,7 @@ from worker.imaging.encoding.palette import (
 from worker.imaging.encoding.preparation import has_alpha
 
 _LEVELS: Palette = [(level,) * 3 for level in range(256)]
-_HIDDEN_UP_TO = 127
+_MAX_INVISIBLE_ALPHA = 127
 _HAS_TABLE = 0x80
 _EIGHT_BITS = 0x70
 _KEEP = 1
@@ -166,7 +166,7 @@ def _with_vanishing(frames: Iterator[Frame]) -> Iterator[tuple[Frame, Box | None
 
 
 def _visible(image: Image.Image) -> Image.Image:
-    return above(image.getchannel("A"), _HIDDEN_UP_TO) if has_alpha(image) else Image.new("L", image.size, 255)
+    return above(image.getchannel("A"), _MAX_INVISIBLE_ALPHA) if has_alpha(image) else Image.new("L", image.size, 255)
 
 
 class _Screen:

@@ -26,7 +26,7 @@ _FLAT_SHARE = 0.005
 def with_new_palette(image: Image.Image, effort: Effort) -> bytes | None:
     """Returns the picture as a PNG with a palette, or None if that would change its look.
 
-    It may not hide colours.
+    It may not have invisible colours.
     """
     palette = _chosen(image)
     known = _seen(palette)

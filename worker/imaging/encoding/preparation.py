@@ -1,4 +1,4 @@
-"""Prepares pictures for the writers: without Pillow's notes, hidden colours, or alpha that a format doesn't have."""
+"""Prepares pictures for the writers: without Pillow's notes, invisible colours, or alpha that a format doesn't have."""
 
 from PIL import Image, ImageColor
 
@@ -20,7 +20,7 @@ def bare(image: Image.Image) -> Image.Image:
     return plain
 
 
-def without_hidden_colours(image: Image.Image) -> Image.Image:
+def without_invisible_colours(image: Image.Image) -> Image.Image:
     """Returns the picture with black under full transparency."""
     if not has_alpha(image) or image.getchannel("A").getextrema()[0]:
         return bare(image)
@@ -48,7 +48,7 @@ def _filled(image: Image.Image, visible: Image.Image, factors: tuple[int, ...]) 
     """
     if factors:
         factor = factors[0]
-        small = _grown(image.reduce(factor))  # `reduce` weighs colours by alpha, so hidden ones don't count
+        small = _grown(image.reduce(factor))  # `reduce` weighs colours by alpha, so invisible ones don't count
         small = _filled(small, small.getchannel("A"), factors[1:])
         ground = small.resize(image.size, Image.Resampling.NEAREST, (0, 0, image.width / factor, image.height / factor))
     else:

@@ -10,13 +10,13 @@ _MAC_UNINTERPRETED = b"\0\1\0\x20"
 _UNICODE = b"\0\3\0\1"
 
 
-def hide_mac_roman_map(font: bytes) -> bytes:
-    """Hides a font's character map for Mac Roman if the font also has one for Unicode.
+def disable_mac_roman_map(font: bytes) -> bytes:
+    """Disables a font's character map for Mac Roman if the font also has one for Unicode.
 
     Otherwise PDFium would prefer the Mac Roman map to the encoding that the PDF gives.
 
-    The map is hidden by relabelling it as "uninterpreted", so that no offset in the file changes. A font collection or
-    a damaged file is returned unchanged.
+    The map is disabled by relabelling it as "uninterpreted", so that no offset in the file changes. A font collection
+    or a damaged file is returned unchanged.
     """
     maps = _map_offsets(font)
     if _MAC_ROMAN not in maps or _UNICODE not in maps:

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from functools import cache, lru_cache, partial
 from typing import Any
 
-from worker.imaging.pdf.character_maps import hide_mac_roman_map
+from worker.imaging.pdf.character_maps import disable_mac_roman_map
 from worker.imaging.pdf.substitute_fonts import FontRequest
 from worker.imaging.text import fonts
 
@@ -111,7 +111,7 @@ def _get_face_name(_callbacks: Any, handle: int, buffer: Any, capacity: int) -> 
 @lru_cache(maxsize=1)
 def _font_bytes(file: fonts.FontFile) -> bytes:
     """Returns a font's bytes. They are cached, because PDFium asks twice: for the length, and then for the bytes."""
-    return hide_mac_roman_map(bytes(file.blob.data))
+    return disable_mac_roman_map(bytes(file.blob.data))
 
 
 def _fill_buffer(content: bytes, buffer: Any, capacity: int) -> int:

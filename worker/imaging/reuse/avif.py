@@ -17,7 +17,7 @@ from common.formats.heif_tracks import read_track
 from worker.imaging.credit.fields import Credit
 from worker.imaging.credit.writing import avif_metadata
 from worker.imaging.reuse.av1 import picture_units, stream_of
-from worker.imaging.reuse.checks import SPARE_BYTES, decoded, hides_colours, require, shows
+from worker.imaging.reuse.checks import SPARE_BYTES, decoded, has_invisible_colours, require, shows
 
 _CODED = b"av01"
 _GRID = b"grid"
@@ -50,7 +50,7 @@ def bare_avif(data: bytes, header: HeifHeader, image: Image.Image, credit: Credi
     Raises NotReusable for a crop, for further pictures, for bytes behind a frame, and for colours under full
     transparency. Premultiplied colours are refused too, because the decoder blanks those.
     """
-    require(not header.is_premultiplied and not hides_colours(image, is_lossy=True))
+    require(not header.is_premultiplied and not has_invisible_colours(image, is_lossy=True))
     file = FileBytes(header.kind, data, Limits())
     require(read_track(Span(file, 0, len(data))) is None)
     items, references = _pictures(file)

@@ -30,7 +30,7 @@ def require(condition: object) -> None:
         raise NotReusable
 
 
-def hides_colours(image: Image.Image, *, is_lossy: bool) -> bool:
+def has_invisible_colours(image: Image.Image, *, is_lossy: bool) -> bool:
     """Returns whether the fully transparent pixels have more than one colour."""
     if image.mode not in ("LA", "RGBA"):
         return False

@@ -113,8 +113,8 @@ def _check_blocks(lines: list[bytes], visible: int, edge: int, step: float) -> N
     seen = b"".join(line[:visible] for line in lines)
     for start in range(visible // _BLOCK * _BLOCK, len(lines[0]), _BLOCK):
         parts = [line[max(start, visible) : start + _BLOCK] for line in lines]
-        hidden = b"".join(parts)
-        flat = _spread(hidden) <= _noise(_spread(seen + bytes([round(fmean(hidden))])) / 2, step)
+        padding = b"".join(parts)
+        flat = _spread(padding) <= _noise(_spread(seen + bytes([round(fmean(padding))])) / 2, step)
         strays = (_spread(line[edge : edge + 1] + part) for line, part in zip(lines, parts, strict=True))
         require(flat or max(strays) <= _noise(_spread(seen), step))
 

@@ -14,7 +14,7 @@ from common.formats import png
 from common.formats.png import PngHeader, chunk_of
 from worker.imaging.decoding.damage import errors_as_damage
 from worker.imaging.decoding.png import row_bytes
-from worker.imaging.reuse.checks import hides_colours, require
+from worker.imaging.reuse.checks import has_invisible_colours, require
 
 _KEY_LAYOUTS = {png.GRAY: ">H", png.COLOUR: ">HHH"}
 # Deflate shrinks data about 1,000 times at most, so a piece of this size inflates to 4 MB or less.
@@ -26,7 +26,7 @@ def bare_png(data: bytes, header: PngHeader, image: Image.Image) -> bytes:
 
     Raises NotReusable for surplus rows, and for colours under full transparency.
     """
-    require(not hides_colours(image, is_lossy=False))
+    require(not has_invisible_colours(image, is_lossy=False))
     numbers = struct.pack(">IIBBBBB", *header.size, header.depth, header.colour_type, 0, 0, header.is_interlaced)
     head = png.SIGNATURE + chunk_of(b"IHDR", numbers)
     tail = chunk_of(b"IDAT", _stream(data, header)) + chunk_of(b"IEND")

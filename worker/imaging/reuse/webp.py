@@ -9,7 +9,7 @@ from common.formats import Limits, Size
 from common.formats.header import FileBytes
 from common.formats.webp import WebpHeader, chunks_between, riff_chunk
 from worker.imaging.encoding.profile_tag import extended_webp
-from worker.imaging.reuse.checks import SPARE_BYTES, decoded, hides_colours, require, shows
+from worker.imaging.reuse.checks import SPARE_BYTES, decoded, has_invisible_colours, require, shows
 
 _LOSSY = b"VP8 "
 _LOSSLESS = b"VP8L"
@@ -29,7 +29,7 @@ def bare_webp(data: bytes, header: WebpHeader, image: Image.Image) -> bytes:
     chunks = [(name, data[start:end]) for name, start, end in found if name in (_LOSSY, _LOSSLESS, _ALPHA, _FRAME)]
     require([name for name, _ in chunks] in ([_LOSSY], [_LOSSLESS], [_ALPHA, _LOSSY]))
     streams = dict(chunks)
-    require(not hides_colours(image, is_lossy=_LOSSY in streams))
+    require(not has_invisible_colours(image, is_lossy=_LOSSY in streams))
     for name, stream in chunks:
         if len(stream) > 2 * SPARE_BYTES:
             require(decoded(_file_of(streams | {name: stream[:-SPARE_BYTES]}, header.size), header.size) is None)

@@ -15,7 +15,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps, follow
 from common.adapters.sql.images.change_steps import ChangeSteps, LockedImage
 from common.adapters.sql.images.earlier_versions import move_versions, restore_versions, trash_versions
-from common.adapters.sql.images.hidden_files import find_hidden
+from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.image_keys import (
     leave_without_key,
     lock_holder,
@@ -109,7 +109,7 @@ class ImageChanger:
             return ChangedImage(image, [], before=image)
         is_move = changed.own_key != image.own_key
         if hidden_files.comes_back(image, changed):
-            hidden_files.check_not_hidden(await find_hidden(connection, image, replaced_id=None))
+            hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=None))
         affected: list[Image] = []
         replaced_id = None
         new_key = changed.key
@@ -127,7 +127,7 @@ class ImageChanger:
                     changed, holder, is_move=is_move, is_pinned=pinned, is_readable=change.is_readable
                 )
             if holder:
-                hidden_files.check_not_hidden(await find_hidden(connection, image, replaced_id=holder.id))
+                hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=holder.id))
                 affected.append(await leave_without_key(db, connection, holder, changed))
             else:
                 affected += await withdraw_failed(db, connection, image.owner, new_key, image.id)

@@ -156,12 +156,12 @@ def scheduling_columns(job: Job) -> dict[str, Any]:
 
 
 def copy_columns(copy: OriginCopy | None) -> dict[str, Any]:
-    is_hidden = copy is not None and copy.is_hidden
+    is_retired = copy is not None and copy.is_hidden
     return {
-        "copy_validator": copy.validator if copy and not is_hidden else None,
+        "copy_validator": copy.validator if copy and not is_retired else None,
         "copy_checked_at": copy and copy.checked_at,
         "copy_purged_at": copy and copy.purged_at,
-        "copy_is_hidden": is_hidden,
+        "copy_is_hidden": is_retired,
     }
 
 

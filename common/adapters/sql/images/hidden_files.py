@@ -33,8 +33,8 @@ class SqlHiddenFileStore:
     def __init__(self, database: Database) -> None:
         self._db = database
 
-    async def add_hidden_file(self, hidden: HiddenFile) -> None:
-        await self._db.execute(self._db.insert(HIDDEN_FILES).values(asdict(hidden)).on_conflict_do_nothing())
+    async def add_hidden_file(self, hidden_file: HiddenFile) -> None:
+        await self._db.execute(self._db.insert(HIDDEN_FILES).values(asdict(hidden_file)).on_conflict_do_nothing())
 
     async def hidden_file(self, image_id: UUID) -> HiddenFile | None:
         result = await self._db.execute(select(HIDDEN_FILES).where(_H.image_id == image_id))
@@ -53,9 +53,9 @@ class SqlHiddenFileStore:
         result = await self._db.execute(query.where(_H.image_id > after) if after else query)
         return [HiddenFile(**row) for row in result.mappings()]
 
-    async def remove_hidden_file(self, hidden: HiddenFile, *, with_admins: bool = True) -> None:
-        is_same = _H.sha256 == hidden.sha256 if hidden.sha256 else _H.image_id == hidden.image_id
-        removing = delete(HIDDEN_FILES).where(_H.owner == hidden.owner, is_same)
+    async def remove_hidden_file(self, hidden_file: HiddenFile, *, with_admins: bool = True) -> None:
+        is_same = _H.sha256 == hidden_file.sha256 if hidden_file.sha256 else _H.image_id == hidden_file.image_id
+        removing = delete(HIDDEN_FILES).where(_H.owner == hidden_file.owner, is_same)
         await self._db.execute(removing if with_admins else removing.where(~_H.binds_all))
 
 
@@ -69,7 +69,7 @@ def file_parameters(image: Upload, replaced_id: UUID | None) -> dict[str, Any]:
     }
 
 
-async def find_hidden(connection: AsyncConnection, image: Upload, replaced_id: UUID | None) -> HiddenFile | None:
+async def find_hidden_file(connection: AsyncConnection, image: Upload, replaced_id: UUID | None) -> HiddenFile | None:
     """Returns a record that forbids the image's file, or any replacement of the image with `replaced_id`."""
     row = (await connection.execute(_FORBIDDING, file_parameters(image, replaced_id))).mappings().one_or_none()
     return None if row is None else HiddenFile(**row)

@@ -30,7 +30,7 @@ from common.adapters.sql.images.conversions import (
     to_upload,
 )
 from common.adapters.sql.images.earlier_versions import read_versions
-from common.adapters.sql.images.hidden_files import find_hidden
+from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.joint_status import joint_status_is
 from common.adapters.sql.images.locks import lock_key, locking
@@ -201,19 +201,19 @@ async def lock_holder(db: Database, connection: AsyncConnection, owner: str, key
 
 
 async def withdraw_copy(db: Database, connection: AsyncConnection, copy: Image) -> Image:
-    """Deletes a locked copy, or only hides it if it is pinned: if its owner has added labels, renditions or links.
+    """Deletes a locked copy, or only retires it if it is pinned: if its owner has added labels, renditions or links.
 
     Returns it as it is afterwards.
     """
     if not await is_pinned(connection, copy.id):
         return await discard(db, connection, copy.id)
-    return await hide_copy(db, connection, copy)
+    return await retire_copy(db, connection, copy)
 
 
-async def hide_copy(db: Database, connection: AsyncConnection, copy: Image) -> Image:
-    """Hides a locked copy from its path, and returns it as it is afterwards."""
-    hiding = update(IMAGES).where(_C.id == copy.id, ~_C.copy_is_hidden)
-    if (await connection.execute(hiding.values(copy_validator=None, copy_is_hidden=True).returning(_C.id))).first():
+async def retire_copy(db: Database, connection: AsyncConnection, copy: Image) -> Image:
+    """Retires a locked copy, and returns it as it is afterwards."""
+    retiring = update(IMAGES).where(_C.id == copy.id, ~_C.copy_is_hidden)
+    if (await connection.execute(retiring.values(copy_validator=None, copy_is_hidden=True).returning(_C.id))).first():
         await write_invalidation(db, connection, copy.owner, copy.id, [copy.key])
     return await read_image(connection, copy.id) or copy
 
@@ -356,7 +356,7 @@ async def _contest_key(db: Database, connection: AsyncConnection, image: Image, 
             return False
 
     # The file may have been hidden while the image waited.
-    if await find_hidden(connection, image, holder.id if holder else None):
+    if await find_hidden_file(connection, image, holder.id if holder else None):
         return False
 
     accepted = await _rank_rivals(db, connection, image, holder)

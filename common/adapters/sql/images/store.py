@@ -5,7 +5,7 @@ An image has a row in `images`, and one in `renditions` for each of its jobs. Th
 - An image's rows are added together or not at all. Once `add` returns, they survive a crash.
 - An upload that is sent twice under one image key or one Idempotency-Key is stored once, even if both arrive together.
 - Concurrent uploads can't exceed their owner's quota.
-- A deleted image is hidden at once. Its deletions stay until `remove`, so that its files can still be found.
+- A deleted image is out of sight at once. Its deletions stay until `remove`, so that its files can still be found.
 
 There are two kinds of key. An image's key (`image.key`) is its owner's name for it, and the image that has it now is
 its holder. An Idempotency-Key identifies a request, so that a client can safely send it again.
@@ -26,7 +26,7 @@ from common.adapters.sql.connections.oldest_snapshot import oldest_snapshot
 from common.adapters.sql.images.changes import ImageChanger
 from common.adapters.sql.images.conversions import new_image_row, to_images, to_joined_job, to_upload
 from common.adapters.sql.images.deletions import PendingDeletions, deletion_rows, inserting_deletions
-from common.adapters.sql.images.hidden_files import find_hidden
+from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.image_keys import (
     confirm_stored,
     leave_without_key,
@@ -127,8 +127,8 @@ class SqlImageStore:
     ) -> DeletedImage | None:
         return await self._changer.mark_deleted(image_id, owner, due_in, spared)
 
-    async def take_down(self, hidden: HiddenFile) -> list[Image]:
-        return await self._takedowns.take_down(hidden)
+    async def take_down(self, hidden_file: HiddenFile) -> list[Image]:
+        return await self._takedowns.take_down(hidden_file)
 
     async def bearing_mark(self, mark_id: UUID, limit: int) -> list[UUID]:
         return await self._takedowns.bearing_mark(mark_id, limit)
@@ -219,7 +219,7 @@ class SqlImageStore:
             # Only now, because a retry must get its earlier image even if other bytes have taken the image's key since.
             if resulting_image.id != image.id:  # Otherwise the INSERT finds a hidden file.
                 replaced_id = None if image.sha256 == resulting_image.sha256 else resulting_image.id
-                hidden_files.check_not_hidden(await find_hidden(connection, image, replaced_id))
+                hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id))
             if holder:
                 request.check(holder, waiting)
             await _use_ticket_if_any(connection, ticket_id, resulting_image, image.filename)
@@ -244,7 +244,7 @@ class SqlImageStore:
 
         # A second round is needed only if the file stops being hidden between the two statements.
         while not await self._inserter.try_insert(connection, image, due_in):
-            hidden_files.check_not_hidden(await find_hidden(connection, image, image.replaces))
+            hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, image.replaces))
         if max_stored_bytes is not None:
             await self._quota.commit(connection, image, max_stored_bytes)
         return AddedImage(image, displaced)

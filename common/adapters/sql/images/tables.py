@@ -76,7 +76,7 @@ class ImageRow(SQLModel, table=True):
     placeholder_thumbhash: str | None = Field(sa_type=Text)
     placeholder_is_final: bool | None
 
-    # A copy of a source's file. With `by_source`, it counts for no quota. A hidden copy has no validator.
+    # A copy of a source's file. With `by_source`, it counts for no quota. A retired copy has no validator.
     by_source: bool
     copy_validator: str | None = Field(sa_type=Text)
     copy_checked_at: datetime | None = Field(sa_type=UtcDateTime)

@@ -43,15 +43,15 @@ class Takedowns:
         self._changer = changer
         self._steps = ChangeSteps(db)
 
-    async def take_down(self, hidden: HiddenFile) -> list[Image]:
+    async def take_down(self, hidden_file: HiddenFile) -> list[Image]:
         """See `ImageStore.take_down`."""
         async with self._db.transaction() as connection:
-            await self._record(connection, hidden)
-            ended = await self._end_images(connection, await _public_images(connection, hidden))
+            await self._record(connection, hidden_file)
+            ended = await self._end_images(connection, await _public_images(connection, hidden_file))
         # Further rounds end what didn't fit into the first, and uploads that were committed while that one ran.
         while True:
             async with self._db.transaction() as connection:
-                image_ids = await _public_images(connection, hidden)
+                image_ids = await _public_images(connection, hidden_file)
                 if not image_ids:
                     return ended
                 ended += await self._end_images(connection, image_ids)
@@ -67,9 +67,9 @@ class Takedowns:
         found = await self._db.scan(bearing.where(is_untrashed).limit(limit))
         return list(found.scalars())
 
-    async def _record(self, connection: AsyncConnection, hidden: HiddenFile) -> None:
+    async def _record(self, connection: AsyncConnection, hidden_file: HiddenFile) -> None:
         """Adds the record, or completes the one that the image has."""
-        adding = self._db.insert(HIDDEN_FILES).values(asdict(hidden))
+        adding = self._db.insert(HIDDEN_FILES).values(asdict(hidden_file))
         new = adding.excluded
         merged = {name: func.coalesce(new[name], _H[name]) for name in ("sha256", "size_bytes", "key", "reason")}
         await connection.execute(
@@ -104,19 +104,21 @@ class Takedowns:
         return [changed.image, *(each for each in changed.affected if each.is_trashed)]
 
 
-async def _public_images(connection: AsyncConnection, hidden: HiddenFile) -> Sequence[UUID]:
+async def _public_images(connection: AsyncConnection, hidden_file: HiddenFile) -> Sequence[UUID]:
     """Returns some of the images that the takedown has yet to end. Its own image comes first, and then keys' holders.
 
     So an earlier version goes to the trash with its holder, and comes back with it.
     """
     untrashed = select(_C.id, _C.key).where(~_C.deleted, _C.trashed_at.is_(None))
-    of_file = untrashed.where(_C.sha256 == hidden.sha256)
-    kinds: list[Select[tuple[UUID, str]]] = [of_file.where(_C.owner == hidden.owner)]
-    if hidden.binds_all:
+    of_file = untrashed.where(_C.sha256 == hidden_file.sha256)
+    kinds: list[Select[tuple[UUID, str]]] = [of_file.where(_C.owner == hidden_file.owner)]
+    if hidden_file.binds_all:
         kinds.append(of_file.where(IS_COPY))
-    if hidden.key:
+    if hidden_file.key:
         # Only uploads follow their holder by themselves.
-        kinds.append(untrashed.where(HAS_FORMER_KEY, _C.former_key == hidden.key, is_owned_by(hidden.owner), IS_COPY))
+        kinds.append(
+            untrashed.where(HAS_FORMER_KEY, _C.former_key == hidden_file.key, is_owned_by(hidden_file.owner), IS_COPY)
+        )
     found = union(*kinds).subquery()
-    order = found.c.id != hidden.image_id, found.c.key.is_(None)
+    order = found.c.id != hidden_file.image_id, found.c.key.is_(None)
     return (await connection.scalars(select(found.c.id).order_by(*order).limit(IMAGES_AT_ONCE))).all()

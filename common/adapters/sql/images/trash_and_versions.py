@@ -43,15 +43,15 @@ def trash_page(paging: Paging, *, is_postgres: bool) -> Select[Any]:
 def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: bool, is_postgres: bool) -> Select[Any]:
     """See `Catalog.tag_counts`.
 
-    Corrects the totals by their latest changes and the hidden images, and reads no other image.
+    Corrects the totals by their latest changes and the images outside the listing, and reads no other image.
     """
 
     def counts(table: Table) -> Select[Any]:
         rows = select(table.c.tag, func.sum(table.c.images).label("images")).where(table.c.tag > (after or ""))
         return rows.where(true() if owner is None else table.c.owner == owner).group_by(table.c.tag)
 
-    hidden = _hidden_tags(owner, earlier=earlier, is_postgres=is_postgres).subquery()
-    corrections = union_all(counts(TOTAL_CHANGES), select(hidden.c.tag, -hidden.c.images)).cte("corrections")
+    outside = _tags_outside_listing(owner, earlier=earlier, is_postgres=is_postgres).subquery()
+    corrections = union_all(counts(TOTAL_CHANGES), select(outside.c.tag, -outside.c.images)).cte("corrections")
     # Each corrected tag may drop out.
     enough = select(func.count() + limit).select_from(corrections).scalar_subquery()
     parts = union_all(
@@ -67,7 +67,7 @@ def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: b
     )
 
 
-def _hidden_tags(owner: str | None, *, earlier: bool, is_postgres: bool) -> Select[Any]:
+def _tags_outside_listing(owner: str | None, *, earlier: bool, is_postgres: bool) -> Select[Any]:
     labelled = select(_C.tags).where(is_of(owner, is_postgres=is_postgres))
     kinds = [labelled.where(IN_TRASH)]
     if not earlier:

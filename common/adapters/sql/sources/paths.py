@@ -10,7 +10,7 @@ from sqlalchemy import case, delete, func, literal_column, select, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import copy_columns, to_upload
-from common.adapters.sql.images.image_keys import hide_copy, lock_holder, withdraw_copy
+from common.adapters.sql.images.image_keys import lock_holder, retire_copy, withdraw_copy
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
 from common.adapters.sql.images.trashed_files import FORGETTING_TRASHED, at_key
 from common.adapters.sql.images.viewed import FIRST_STEPS, to_viewed
@@ -75,7 +75,7 @@ class SqlPathStore:
             if holder is None or holder.copy is None:
                 return Committed(holder)
             if not finding.sha256:
-                withdraw = hide_copy if finding.is_withheld else withdraw_copy
+                withdraw = retire_copy if finding.is_withheld else withdraw_copy
                 withdrawn = await withdraw(self._db, connection, holder)
                 return Committed(None if withdrawn.deleted else withdrawn, withdrawn)
             checking = update(IMAGES).where(_C.id == holder.id).values(copy_columns(finding.applied_to(holder)))

@@ -1,4 +1,4 @@
-"""The files in a folder that nobody means to show: hidden ones, recycle bins, snapshots and photo libraries."""
+"""The files in a folder that nobody means to show: dot files, recycle bins, snapshots and photo libraries."""
 
 import re
 from collections.abc import Collection
@@ -28,7 +28,7 @@ def is_library(name: str) -> bool:
     return folded(name).endswith(_LIBRARIES)
 
 
-def is_hidden_name(name: str) -> bool:
+def is_ignored_name(name: str) -> bool:
     return name.startswith(".") or is_system_folder(name)
 
 
@@ -44,7 +44,7 @@ def without_dot_folders(path: str, dot_folders: Collection[str]) -> list[str]:
     return [*(folder for folder in folders if folded(folder) not in dot_folders), name]
 
 
-def is_hidden_path(path: str, dot_folders: Collection[str]) -> bool:
+def is_ignored_path(path: str, dot_folders: Collection[str]) -> bool:
     """Returns whether a source with these `dot_folders` leaves out the file at this decoded path within its folder."""
     names = without_dot_folders(_MOUNTED.sub("", path), dot_folders)
-    return any(is_hidden_name(name) or is_library(name) for name in names)
+    return any(is_ignored_name(name) or is_library(name) for name in names)

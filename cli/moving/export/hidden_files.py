@@ -12,15 +12,15 @@ from cli.moving.importing.report import Tally
 from image_processor_client import AsyncClient
 
 
-async def mark_hidden(client: AsyncClient, catalog: Catalog, owner: str | None, rendition: str | None) -> None:
+async def mark_hidden_files(client: AsyncClient, catalog: Catalog, owner: str | None, rendition: str | None) -> None:
     """Tells the catalog which of the account's images and files are hidden."""
-    async for hidden in client.hidden_files(owner=owner):
+    async for hidden_file in client.hidden_files(owner=owner):
         # A record without a hash names the redacted copy.
-        if sha256 := hidden["sha256"]:
-            catalog.mark_hidden(hidden["image_id"], sha256)
+        if sha256 := hidden_file["sha256"]:
+            catalog.mark_hidden_file(hidden_file["image_id"], sha256)
             if rendition:  # its line has another hash than the original
                 async for image_id in _uploads_of(client, owner, sha256):
-                    catalog.mark_hidden(image_id, sha256)
+                    catalog.mark_hidden_file(image_id, sha256)
 
 
 async def _uploads_of(client: AsyncClient, owner: str | None, sha256: str) -> AsyncIterator[str]:
@@ -29,8 +29,8 @@ async def _uploads_of(client: AsyncClient, owner: str | None, sha256: str) -> As
             yield image["id"]
 
 
-async def name_hidden_pictures(destination: Destination, catalog: Catalog, tally: Tally) -> None:
-    """Counts each hidden picture in the destination as a failure, and drops the lines of those that are gone."""
+async def name_hidden_files(destination: Destination, catalog: Catalog, tally: Tally) -> None:
+    """Counts each hidden file in the destination as a failure, and drops the lines of those that are gone."""
     for line in {each.path: each for each in catalog.hidden()}.values():
         found = await _sha256_at(destination, line.path)
         if found is None:
