@@ -78,7 +78,7 @@ POOLS = {
     "upkeep": _methods(
         searches="backlog deleted_images due_work known_images pinned scan scan_deletions scan_variants trashed_before",
         changes="claim_chore forget_deliveries forget_expired_keys purge record_claim record_place "
-        "remove_upgrade_copies set_retention_clock",
+        "remove_rollback_files set_retention_clock",
         reads="connection_usage database_id databases_with_changed_collation estimated_rows has_claim "
         "has_search_index now retention_clock was_transferred",
         free="probe_standby",

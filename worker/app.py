@@ -26,7 +26,7 @@ from common.usecases.check_dependencies import Dependencies
 from common.usecases.fetch_file import MarkFiles
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.free_results import delete_expired_results
-from common.usecases.guard_database import sleep_or_stop, wait_for_database, watch_for_copy
+from common.usecases.guard_database import sleep_or_stop, wait_for_database, watch_for_clone
 from common.usecases.mark_store import check_store_at_start
 from worker.consume import BrokerOutage, consume
 from worker.jobs.claimer import Claimer
@@ -231,7 +231,7 @@ class _Worker:
             partial(sweep_if_due, self._ports, upkeep, pause),
             partial(delete_expired_results, self._ports),
         )
-        watch = tasks.create_task(watch_for_copy(self._ports, STORE_UNCLAIMED.set))
+        watch = tasks.create_task(watch_for_clone(self._ports, STORE_UNCLAIMED.set))
         return [watch, *(tasks.create_task(_repeat(self._stop, often, chore)) for chore in chores)]
 
     async def _refill_queues(self, policy: DispatchPolicy) -> None:

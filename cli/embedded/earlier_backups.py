@@ -69,7 +69,7 @@ async def expiring_earlier_backups(data: Path) -> AsyncIterator[None]:
 
 def expire_earlier_backups(data: Path, today: date) -> None:
     """Counts a day on which a copy of a backup is served, and removes its earlier states after KEPT_DAYS such days."""
-    if not _is_copy(data):
+    if not _is_restored(data):
         return
     states = data / EARLIER_BACKUPS
     try:
@@ -110,7 +110,7 @@ def _warn_of_backups(data: Path) -> None:
     for kept in sorted(data.glob(VERSION_1_BACKUPS)):
         log.warning(f"{kept} is a backup of 1.x, with the data of all users. Remove it once you don't need it.")
     states = data / EARLIER_BACKUPS
-    if _is_copy(data):
+    if _is_restored(data):
         log.warning(
             f"{states} holds deleted pictures, and is removed once this copy of a backup has been served on "
             f"{KEPT_DAYS} days. To keep them, move that folder out of {data}."
@@ -122,7 +122,7 @@ def _warn_of_backups(data: Path) -> None:
         )
 
 
-def _is_copy(data: Path) -> bool:
+def _is_restored(data: Path) -> bool:
     try:
         recorded = _Location(**json.loads((data / EARLIER_BACKUPS / _LOCATION).read_bytes()))
         found = _location_of(data)

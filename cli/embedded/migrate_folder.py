@@ -3,14 +3,14 @@
 import typer
 
 from common.config.settings import Settings
-from common.wiring import migrate_with_copy
+from common.wiring import migrate_with_rollback_file
 
 
 def migrate_folder(settings: Settings) -> None:
-    """Creates or migrates the folder's database, and says where its copy from before a migration is.
+    """Creates or migrates the folder's database, and says where its rollback file is.
 
     Raises Unavailable or LaterMajorVersion.
     """
-    copy = migrate_with_copy(settings)
-    if copy:
-        typer.echo(f"Migrated the database to this release. The database from before is in {copy}.", err=True)
+    rollback_file = migrate_with_rollback_file(settings)
+    if rollback_file:
+        typer.echo(f"Migrated the database to this release. The database from before is in {rollback_file}.", err=True)

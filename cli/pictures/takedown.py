@@ -11,7 +11,7 @@ from cli.api.api_client import Login
 from cli.api.session import exit_if_incomplete, logged_in
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.pictures.visitor import (
-    OTHER_COPIES,
+    WHERE_IT_REMAINS,
     find_problems,
     path_urls,
     problem_lines,
@@ -107,4 +107,4 @@ def _print_ended(takedown: Takedown) -> None:
 def _print_remaining(takedown: Takedown) -> None:
     lines = ["What remains:", *(printable(use["detail"]) for use in takedown["remaining"])]
     lines.append(f"Caches may still hold other URLs of it. {purge_advice(takedown['tags'])}")
-    typer.echo("\n- ".join([*lines, *OTHER_COPIES]))
+    typer.echo("\n- ".join([*lines, *WHERE_IT_REMAINS]))

@@ -28,7 +28,7 @@ ACCEPT_HEADERS = (
     "image/jxl,image/avif,image/webp,*/*;q=0.8",
 )
 STILL_SERVED = "a cache still serves"
-OTHER_COPIES = (
+WHERE_IT_REMAINS = (
     "Browsers keep a picture that they have loaded until its max-age ends.",
     "Backups that were made before still have the file, and restoring one undoes this change.",
     "Exports still have the file. Run `export` again, and delete the files that it names.",

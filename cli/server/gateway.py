@@ -29,7 +29,7 @@ from common.observability.telemetry import log
 from common.observability.tracing import exporting
 from common.runtime.http_server import (
     allow_open_files,
-    copies_of,
+    duplicate_sockets,
     listen,
     server_config,
     warn_of_platform_port,
@@ -38,7 +38,7 @@ from common.runtime.http_server import (
 from common.runtime.plugins import load_plugins, plugin_names
 from common.runtime.scratch import restore_scratch_folder, scratch_folder
 from common.runtime.stop_signals import handling_stop, mark_working, notify_watchdog
-from common.usecases.guard_database import DatabaseGuard, watch_for_copy
+from common.usecases.guard_database import DatabaseGuard, watch_for_clone
 from common.wiring import open_ports
 from gateway.http.metrics_port import listen_for_metrics
 
@@ -78,7 +78,7 @@ def run_gateway(settings: Settings) -> None:
     processes = settings.gateway_processes
     application = GatewayProcess(settings, is_database_verified)
     config = server_config(application, settings.shutdown_seconds, PROTOCOL, "on", processes)
-    sockets = [*copies_of(listener), *listen_for_metrics(settings)]
+    sockets = [*duplicate_sockets(listener), *listen_for_metrics(settings)]
     if processes == 1:
         # uvicorn raises the signal again once it has finished. Without this, a normal stop would look like a crash.
         with handling_stop(lambda _: sys.exit(0)):
@@ -245,7 +245,7 @@ class GatewayProcess:
                 log.info("gateway started", host=settings.gateway_host, port=settings.gateway_port)
                 await send({"type": "lifespan.startup.complete"})
 
-                database_watches = [asyncio.create_task(guard.watch()), asyncio.create_task(watch_for_copy(ports))]
+                database_watches = [asyncio.create_task(guard.watch()), asyncio.create_task(watch_for_clone(ports))]
                 async with (
                     watching_erasures(ports, app.state.gateway.limits.erasing),
                     app.state.gateway.names.writing(),

@@ -9,7 +9,7 @@ from cli.embedded.settings import locking_data_folder
 from cli.messages import RequestFailed, printable
 from common.adapters.sql.schema.major_version import earlier_database
 from common.config.settings import Settings
-from common.wiring import database_url, migrate, migrate_with_copy
+from common.wiring import database_url, migrate, migrate_with_rollback_file
 
 # The exit code by which scripts tell a major upgrade from a fault.
 NEEDS_MAJOR = 3
@@ -59,9 +59,9 @@ def run_migrate(settings: Settings, *, is_major: bool, dry_run: bool) -> None:
             typer.echo("The database can be migrated. Nothing was changed.")
             return
         if settings.is_one_process:
-            copy = migrate_with_copy(settings)
-            if copy:
-                typer.echo(f"The database from before is in {copy}.")
+            rollback_file = migrate_with_rollback_file(settings)
+            if rollback_file:
+                typer.echo(f"The database from before is in {rollback_file}.")
         else:
             migrate(settings)
     typer.echo("The database is up to date.")

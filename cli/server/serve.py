@@ -50,7 +50,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.runtime.http_server import warn_of_platform_port
 from common.usecases.mark_store import MARKERS
-from common.wiring import is_folder_outdated, migrate_with_copy
+from common.wiring import is_folder_outdated, migrate_with_rollback_file
 
 
 def run_serve(
@@ -315,6 +315,6 @@ async def warn_of_wrong_store(settings: Settings, ports: Ports) -> None:
 
 
 def _migrate(settings: Settings) -> None:
-    backup_path = migrate_with_copy(settings)
-    if backup_path:
-        log.info("database migrated", copy_from_before=str(backup_path))
+    rollback_file = migrate_with_rollback_file(settings)
+    if rollback_file:
+        log.info("database migrated", copy_from_before=str(rollback_file))

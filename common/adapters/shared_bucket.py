@@ -1,6 +1,6 @@
 """Keeps a database from deleting in an object store that another one may use.
 
-A copy of a database deletes nothing until it claims the store. From then on, its original deletes nothing.
+A clone of a database deletes nothing until it claims the store. From then on, its original deletes nothing.
 
 Every deletion of an image's object passes through here. Writes need no guard: new originals and results get new keys,
 a repair stores an original only with its recorded checksum, and a variant is made again if its bytes differ.
@@ -18,12 +18,12 @@ _PROBES = "doctor/"
 
 
 class GuardedBlobStore:
-    """Passes every call on, but deletes nothing while `is_copy` returns True, or the last claim is another's."""
+    """Passes every call on, but deletes nothing while `is_clone` returns True, or the last claim is another's."""
 
-    def __init__(self, blobs: BlobStore, upkeep: Upkeep, is_copy: Callable[[], Awaitable[bool]]) -> None:
+    def __init__(self, blobs: BlobStore, upkeep: Upkeep, is_clone: Callable[[], Awaitable[bool]]) -> None:
         self._blobs = blobs
         self._upkeep = upkeep
-        self._is_copy = is_copy
+        self._is_clone = is_clone
         self._may_delete = False
 
     async def delete(self, bucket: Bucket, key: str) -> None:
@@ -31,9 +31,9 @@ class GuardedBlobStore:
             await self._blobs.delete(bucket, key)
 
     async def is_shared(self, *, refresh: bool = False) -> bool:
-        # A copy asks each time, so that a claim needs no restart.
+        # A clone asks each time, so that a claim needs no restart.
         if refresh or not self._may_delete:
-            self._may_delete = not (await self._is_copy() or await self._is_claimed_by_another())
+            self._may_delete = not (await self._is_clone() or await self._is_claimed_by_another())
         return not self._may_delete
 
     async def _is_claimed_by_another(self) -> bool:

@@ -98,8 +98,8 @@ class Upkeep(Protocol):
     async def forget_deliveries(self, keep_for: timedelta, limit: int) -> int:
         """Deletes up to `limit` deliveries of events that are older than `keep_for`, and returns how many."""
 
-    async def remove_upgrade_copies(self, before: datetime) -> list[Path]:
-        """Removes the copies of the database that a single server made before that time for its upgrades.
+    async def remove_rollback_files(self, before: datetime) -> list[Path]:
+        """Removes the rollback files that a single server saved before that time for its upgrades.
 
         Returns their paths.
         """
@@ -124,10 +124,10 @@ class Upkeep(Protocol):
         """Returns about how many jobs and variants there are."""
 
     async def database_id(self) -> str:
-        """Returns the random letters and digits that tell this database from others. Its copies share them."""
+        """Returns the random letters and digits that tell this database from others. Its clones share them."""
 
     async def record_place(self) -> None:
-        """Records that the database belongs where it is now, so that it no longer counts as a copy."""
+        """Records that the database belongs where it is now, so that it no longer counts as a clone."""
 
     async def record_claim(self, token: bytes) -> None:
         """Records the token of a claim of the object store, beside the earlier ones."""

@@ -81,7 +81,7 @@ def warn_of_platform_port(port: int, variable: str) -> None:
         )
 
 
-def copies_of(listener: socket.socket) -> list[socket.socket]:
+def duplicate_sockets(listener: socket.socket) -> list[socket.socket]:
     """Returns the sockets for a server, which closes them.
 
     uvloop accepts one connection from each in a turn of the event loop. With only one, new connections would wait for
@@ -146,7 +146,7 @@ async def serve(
     allow_open_files()
     server = _Server(server_config(app, drain_seconds, protocol))
     with watching_process():
-        serving = asyncio.create_task(server.serve([*copies_of(listener), *further_listeners]))
+        serving = asyncio.create_task(server.serve([*duplicate_sockets(listener), *further_listeners]))
         stopping = asyncio.create_task(stop.wait())
         try:
             await asyncio.wait([serving, stopping], return_when=asyncio.FIRST_COMPLETED)

@@ -11,13 +11,13 @@ from contextlib import suppress
 from common.errors import NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.usecases.mark_store import COPY_ADVICE, COPY_FINDING, check_store_at_start
+from common.usecases.mark_store import CLONE_ADVICE, CLONE_FINDING, check_store_at_start
 
 WATCH_SECONDS = 2.0
 MAKE_KEY = "Set LINK_KEYS to a key of your own, as `openssl rand -hex 32` makes one."
 CARRY_KEY_OVER = "Set LINK_KEYS to the server's value, or to the content of link.key in its data folder."
 INTERVAL_SECONDS = 2.0
-COPY_WATCH_SECONDS = 10.0
+CLONE_WATCH_SECONDS = 10.0
 
 
 class DatabaseGuard:
@@ -72,8 +72,8 @@ class DatabaseGuard:
         log.error("requests are refused", reason=f"LINK_KEYS: {self.refusal}")
 
 
-async def watch_for_copy(ports: Ports, report: Callable[[float], None] = lambda _: None) -> None:
-    """Notices if a copy replaces a running program's database, or another database claims the store.
+async def watch_for_clone(ports: Ports, report: Callable[[float], None] = lambda _: None) -> None:
+    """Notices if a clone replaces a running program's database, or another database claims the store.
 
     Runs until it is cancelled. `report` gets 1 while nothing may be deleted, else 0, and NaN if that isn't known.
     """
@@ -86,9 +86,9 @@ async def watch_for_copy(ports: Ports, report: Callable[[float], None] = lambda 
         else:
             report(is_shared)
             if is_shared and not was_shared:
-                log.warning(COPY_FINDING, advice=COPY_ADVICE)
+                log.warning(CLONE_FINDING, advice=CLONE_ADVICE)
             was_shared = is_shared
-        await asyncio.sleep(COPY_WATCH_SECONDS)
+        await asyncio.sleep(CLONE_WATCH_SECONDS)
 
 
 async def wait_for_database(ports: Ports, stop: asyncio.Event) -> None:

@@ -6,7 +6,7 @@ that start at once can't overwrite each other's, and the store needs no conditio
 A second database that has images adds its marker too. Its pictures may be in this store, so the first database must
 stop sweeping as well.
 
-A copy of a database has its id, and so its marker. `BlobStore.is_shared` tells the copy from the original.
+A clone of a database has its id, and so its marker. `BlobStore.is_shared` tells the clone from the original.
 A claim writes a new random token to both the database and the store, and only a database with that token may delete.
 """
 
@@ -27,8 +27,8 @@ ADVICE = (
     "Give each installation its own S3_PREFIX, or its own folder. "
     "If the other database is gone for good, run `image-processor claim-bucket` with the same settings or --data."
 )
-COPY_FINDING = "this database is a copy, or another database has claimed the store, so nothing is deleted or swept"
-COPY_ADVICE = (
+CLONE_FINDING = "this database is a copy, or another database has claimed the store, so nothing is deleted or swept"
+CLONE_ADVICE = (
     "Once no other installation uses the store, run `image-processor claim-bucket` with the same settings or --data. "
     "Until then, deletions and erasures wait."
 )
@@ -110,7 +110,7 @@ async def claim_store(ports: Ports) -> int:
 
     Returns how many other markers it has removed. Raises Unavailable.
     """
-    # First, because a copy can't delete a marker.
+    # First, because a clone can't delete a marker.
     await write_claim(ports)
     return await keep_only_own_marker(ports)
 

@@ -26,7 +26,7 @@ from common.wiring.database import (
     database_url,
     is_folder_outdated,
     migrate,
-    migrate_with_copy,
+    migrate_with_rollback_file,
     sql_stores,
 )
 from common.wiring.login import discover_issuer, open_dev_issuer, open_login, with_api_keys
@@ -42,7 +42,7 @@ __all__ = [
     "discover_issuer",
     "is_folder_outdated",
     "migrate",
-    "migrate_with_copy",
+    "migrate_with_rollback_file",
     "open_blobs",
     "open_broker",
     "open_dev_issuer",
@@ -104,13 +104,13 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     reserving = ReservingBlobStore(cast(BlobStore, watched), settings.data_dir / "images.db", is_on_disk=is_on_disk)
     blobs = cast(BlobStore, reserving)
 
-    async def is_copy() -> bool:
+    async def is_clone() -> bool:
         return (settings.data_dir / SHARED_BUCKET).exists()
 
     stores = configured_stores(settings, database)
     return Ports(
         **vars(stores),
-        blobs=blobs if is_on_disk else cast(BlobStore, GuardedBlobStore(blobs, stores.upkeep, is_copy)),
+        blobs=blobs if is_on_disk else cast(BlobStore, GuardedBlobStore(blobs, stores.upkeep, is_clone)),
         queue=queue,
         messages=queue,
         gauge=queue,

@@ -87,12 +87,12 @@ def is_folder_outdated(settings: Settings) -> bool:
     return revision is not None and revision < head_revision()
 
 
-def migrate_with_copy(settings: Settings) -> Path | None:
+def migrate_with_rollback_file(settings: Settings) -> Path | None:
     """Upgrades the database in DATA_DIR if it is older than this program.
 
-    Returns its copy from before, unless it is new. Raises Unavailable or LaterMajorVersion.
+    Returns its rollback file, unless it is new. Raises Unavailable or LaterMajorVersion.
     """
-    from common.adapters.sql.connections.sqlite_files import check_room_to_rewrite, copy_aside, revision_of
+    from common.adapters.sql.connections.sqlite_files import check_room_to_rewrite, revision_of, save_rollback_file
     from common.adapters.sql.schema.major_version import is_of_earlier_major, refuse_later_major
     from common.adapters.sql.schema.migrate import head_revision
 
@@ -103,9 +103,9 @@ def migrate_with_copy(settings: Settings) -> Path | None:
         return None
     if is_of_earlier_major(revision):
         check_room_to_rewrite(database)
-    copy = copy_aside(database, revision) if revision else None
+    rollback_file = save_rollback_file(database, revision) if revision else None
     migrate(settings)
-    return copy
+    return rollback_file
 
 
 def migrate(settings: Settings) -> None:

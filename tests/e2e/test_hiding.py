@@ -402,7 +402,7 @@ async def test_steps_that_find_no_face_are_refused(client, tmp_path):
     faceless = AsyncMock(preview=AsyncMock(return_value=b"the same picture in any colour"))
 
     with pytest.raises(RequestFailed, match="finds no face"):
-        await StepEdit("redact:faces").make_copy(faceless, upload(client, tmp_path, "white", (40, 30)))
+        await StepEdit("redact:faces").redact(faceless, upload(client, tmp_path, "white", (40, 30)))
 
 
 @pytest.mark.parametrize(("size", "code"), [((80, 60), 1), ((40, 30), 0)])

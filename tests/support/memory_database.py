@@ -117,7 +117,7 @@ class MemoryDatabase(Database):
     async def rewrite_files(self):
         pass
 
-    async def remove_upgrade_copies(self, before):
+    async def remove_rollback_files(self, before):
         return []
 
 

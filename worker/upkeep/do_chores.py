@@ -114,15 +114,15 @@ async def _apply_retention(ports: Ports, policy: UpkeepPolicy, now: datetime) ->
         if policy.keep_audit_for is not None:
             await _expire_audit_entries(ports, policy.keep_audit_for, now)
         await _expire_names(ports, now)
-        await _expire_upgrade_copies(ports, now - policy.trash_for)
+        await _expire_rollback_files(ports, now - policy.trash_for)
     return is_due
 
 
-async def _expire_upgrade_copies(ports: Ports, before: datetime) -> None:
-    """A copy from before an upgrade still has the names of people who were erased since."""
+async def _expire_rollback_files(ports: Ports, before: datetime) -> None:
+    """A rollback file still has the names of people who were erased since."""
     try:
-        for copy in await ports.upkeep.remove_upgrade_copies(before):
-            log.info("old copy of the database removed", path=str(copy))
+        for rollback_file in await ports.upkeep.remove_rollback_files(before):
+            log.info("old copy of the database removed", path=str(rollback_file))
     except Unavailable as error:
         log.warning("old copy of the database not removed", reason=error.reason)
 

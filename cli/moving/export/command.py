@@ -15,8 +15,8 @@ from cli.api.api_client import Login
 from cli.api.session import exit_if_incomplete, logged_in, own_account
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.moving.export.catalog import Catalog
-from cli.moving.export.copy_files import ExportRun
 from cli.moving.export.destinations import Destination, has_file, open_destination, skipping_bad_name
+from cli.moving.export.export_files import ExportRun
 from cli.moving.export.hidden_files import mark_hidden_files
 from cli.moving.export.unselected import check_same_service, examine_unselected, existing_image, is_replaced
 from cli.moving.importing.manifest import EARLIER, MANIFEST, PENDING, Line, read_manifest

@@ -1,1 +1,1 @@
-"""`image-processor hide`: replaces an image with a redacted copy, and trashes the image."""
+"""`image-processor hide`: replaces an image with a redacted picture, and trashes the image."""

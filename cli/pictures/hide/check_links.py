@@ -1,4 +1,4 @@
-"""Checks that visitors no longer get the old pictures. A URL by path may show the redacted copy in their place."""
+"""Checks that visitors no longer get the old pictures. A URL by path may show the redacted picture in their place."""
 
 import hashlib
 from datetime import datetime, timedelta

@@ -1,13 +1,12 @@
-"""`image-processor hide`: replaces an image with a redacted copy, and says what is still public.
+"""`image-processor hide`: replaces an image with a redacted picture, and says what is still public.
 
-The stages are: make the copy, let the user review it, upload it under the image's key, trash the image, and check
-that its links are gone. After an interruption, the same command finds its uploaded copy and goes on.
+The stages are: redact the picture, let the user review it, upload it under the image's key, trash the image, and
+check that its links are gone. After an interruption, the same command finds its upload and goes on.
 
 Terms:
 - The area is the part of the picture that the user wants to hide.
 - An earlier version is an image that once had the same key. It may show the area too.
-- A source's copy (`is_copy`) is a file that the service has fetched from a source's origin. It has nothing to do
-  with the redacted copy.
+- The redacted picture takes the image's place. Messages for users call it the copy.
 """
 
 import asyncio
@@ -25,14 +24,14 @@ from cli.api.api_client import Login
 from cli.api.session import check_steps, exit_if_incomplete, logged_in
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.pictures.hide.check_links import find_old_pictures
-from cli.pictures.hide.copies import Copy
 from cli.pictures.hide.edits import Edit, losses
 from cli.pictures.hide.file_edit import FileEdit
 from cli.pictures.hide.marks import suffix_of
+from cli.pictures.hide.redacted import RedactedPicture
 from cli.pictures.hide.replacement import Replacement
 from cli.pictures.hide.review import Choices, review
 from cli.pictures.hide.step_edit import StepEdit
-from cli.pictures.visitor import OTHER_COPIES, path_urls, problem_lines, purge_advice, results_of, visitor_client
+from cli.pictures.visitor import WHERE_IT_REMAINS, path_urls, problem_lines, purge_advice, results_of, visitor_client
 from cli.running import finishes
 from common.config.settings import Settings
 from common.domain.steps import Hidden
@@ -64,7 +63,7 @@ async def run_hide(
     *,
     interactive: bool,
 ) -> None:
-    """Replaces an image with an edited copy.
+    """Replaces an image with a redacted picture.
 
     Raises typer.Exit with the exit code, RequestFailed and WrongUsage.
     """
@@ -130,19 +129,19 @@ async def hide(
     previous_upload = await replacement.find_upload()
     if previous_upload:
         typer.echo(f"Going on with the copy {previous_upload['id']} of an earlier run.")
-        copy = await _download_copy(client, original, previous_upload, edit)
+        redacted = await _download_redacted(client, original, previous_upload, edit)
     else:
-        copy = await edit.make_copy(client, original)
-    typer.echo("\n- ".join(["You lose:", *losses(original, edit, copy)]))
+        redacted = await edit.redact(client, original)
+    typer.echo("\n- ".join(["You lose:", *losses(original, edit, redacted)]))
 
     choices = Choices()
     if interactive:
         versions = await replacement.versions(original["key"] or original["former_key"])
         other_uploads = [version for version in versions if version["id"] != image_id and not version["is_copy"]]
-        choices = await review(client, original, copy, other_uploads)
+        choices = await review(client, original, redacted, other_uploads)
 
-    uploaded = previous_upload or await replacement.upload(copy)
-    uploaded = await replacement.complete(uploaded, copy)
+    uploaded = previous_upload or await replacement.upload(redacted)
+    uploaded = await replacement.complete(uploaded, redacted)
     uploaded = await replacement.trash(uploaded, choices.to_trash)
     key = f"the key {printable(uploaded['key'])}" if uploaded["key"] else "no key"
     typer.echo(f"The copy {uploaded['id']} has {key}, and {image_id} is in the trash.")
@@ -157,12 +156,12 @@ async def hide(
         raise RequestFailed("\n".join([*problems, "Then repeat the command to check again."]))
 
 
-async def _download_copy(client: AsyncClient, original: Image, uploaded: Image, edit: Edit) -> Copy:
-    """Downloads the copy that an earlier run has uploaded."""
+async def _download_redacted(client: AsyncClient, original: Image, uploaded: Image, edit: Edit) -> RedactedPicture:
+    """Downloads the redacted picture that an earlier run has uploaded."""
     size = uploaded["width"], uploaded["height"]
     is_reduced = isinstance(edit, StepEdit) and size != (original["width"], original["height"])
     content = await client.download(uploaded["id"], original=True)
-    return Copy(content, suffix_of(uploaded["filename"]), size if is_reduced else None)
+    return RedactedPicture(content, suffix_of(uploaded["filename"]), size if is_reduced else None)
 
 
 async def _check_links(
@@ -180,7 +179,7 @@ async def _check_links(
         else "It has no renditions, so try a link that you shared."
     )
     typer.echo(f"Caches may still hold other links, and URLs by path. {purge_advice(cache_tags)}")
-    typer.echo("\n".join(OTHER_COPIES))
+    typer.echo("\n".join(WHERE_IT_REMAINS))
     return []
 
 

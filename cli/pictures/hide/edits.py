@@ -1,24 +1,24 @@
-"""The two edits by which `hide` gets a redacted copy of an image, and what the image loses by being replaced.
+"""The two edits by which `hide` redacts an image, and what the image loses by being replaced.
 
 With a `StepEdit`, the service draws the boxes. With a `FileEdit`, the user has edited the picture. Both have:
-- `identity`: a text by which a repeated command recognizes the copy that it has uploaded before.
-- `make_copy`: returns the redacted picture.
+- `identity`: a text by which a repeated command recognizes the picture that it has uploaded before.
+- `redact`: returns the redacted picture.
 - `losses`: says what this kind of edit loses.
 """
 
-from cli.pictures.hide.copies import Copy, why_rendition_is_lost
 from cli.pictures.hide.file_edit import FileEdit
+from cli.pictures.hide.redacted import RedactedPicture, why_rendition_is_lost
 from cli.pictures.hide.step_edit import StepEdit
 from image_processor_client.resources import Image
 
 Edit = StepEdit | FileEdit
 
 
-def losses(image: Image, edit: Edit, copy: Copy) -> list[str]:
-    """Returns what the image has and its copy won't have."""
+def losses(image: Image, edit: Edit, redacted: RedactedPicture) -> list[str]:
+    """Returns what the image has and its redacted picture won't have."""
     lost = ["the old id and its links, and any focus", *edit.losses(image)]
-    if copy.reduced_size:
-        width, height = copy.reduced_size
+    if redacted.reduced_size:
+        width, height = redacted.reduced_size
         lost.append(
             f"the full size, which is beyond the service's limits: the copy has {width}x{height} pixels instead of "
             f"{image['width']}x{image['height']}, so URLs that name an area in pixels need new numbers"
@@ -28,6 +28,6 @@ def losses(image: Image, edit: Edit, copy: Copy) -> list[str]:
     if image["duration"] or image["content_type"] in ("image/svg+xml", "application/pdf"):
         lost.append(f"the type {image['content_type']}, because the copy is a plain picture")
     for name, rendition in image["renditions"].items():
-        if reason := why_rendition_is_lost(image, rendition, copy):
+        if reason := why_rendition_is_lost(image, rendition, redacted):
             lost.append(f"the rendition {name}, which {reason}")
     return lost

@@ -1,11 +1,11 @@
-"""Takes the redacted copy for `hide` from a file that the user has edited, and gives with --file."""
+"""Takes the redacted picture for `hide` from a file that the user has edited, and gives with --file."""
 
 import hashlib
 from pathlib import Path
 
 from cli.messages import RequestFailed, WrongUsage, printable
-from cli.pictures.hide.copies import Copy, kept_renditions
 from cli.pictures.hide.embedded import without_embedded
+from cli.pictures.hide.redacted import RedactedPicture, kept_renditions
 from common.domain.visibility.hiding import PARTS
 from common.formats import Format, Limits
 from common.formats.check_upload import inspect, measured_format, recognize
@@ -30,23 +30,23 @@ class FileEdit:
         try:
             if not path.is_file() or not 0 < path.stat().st_size <= MAX_FILE_BYTES:
                 raise WrongUsage(f"--file: {printable(path)} must be a file of 1 byte to 1 GiB")
-            self._copy = Copy(path.read_bytes(), path.suffix[:MAX_SUFFIX_CHARACTERS])
+            self._redacted = RedactedPicture(path.read_bytes(), path.suffix[:MAX_SUFFIX_CHARACTERS])
         except OSError as error:
             raise WrongUsage(f"--file: {error}") from None
-        self.identity = hashlib.sha256(self._copy.content).hexdigest()
+        self.identity = hashlib.sha256(self._redacted.content).hexdigest()
         self._limits = limits
-        file_format = recognize(self._copy.content)
+        file_format = recognize(self._redacted.content)
         if file_format in LAYERED_FORMATS:
             raise RequestFailed(
                 f"--file is refused, because its format is {file_format.name}, which can keep content under a drawn "
                 "box. Export it as a PNG, JPEG or WebP, and give that. Or name the area with STEPS."
             )
-        # Only a worker can measure some formats. `make_copy` refuses those later, so their size may stay unknown.
-        header = None if measured_format(self._copy.content) else inspect(self._copy.content, limits)
+        # Only a worker can measure some formats. `redact` refuses those later, so their size may stay unknown.
+        header = None if measured_format(self._redacted.content) else inspect(self._redacted.content, limits)
         self._size = header.upright_size if header else None
 
-    async def make_copy(self, _: AsyncClient, image: Image) -> Copy:
-        """Returns the edited file as the image's copy.
+    async def redact(self, _: AsyncClient, image: Image) -> RedactedPicture:
+        """Returns the edited file without its embedded pictures.
 
         Raises RequestFailed if the file is unedited, may keep an embedded picture, or has a size that would uncover an
         area that a rendition hides.
@@ -56,13 +56,13 @@ class FileEdit:
                 "--file is the same file as the original, so it hides nothing more. Give the edited copy."
             )
         has_redaction = any(
-            PARTS.intersection(image["renditions"][name]["hides"]) for name in kept_renditions(image, self._copy)
+            PARTS.intersection(image["renditions"][name]["hides"]) for name in kept_renditions(image, self._redacted)
         )
         if has_redaction and self._size not in (None, (image["width"], image["height"])):
             raise RequestFailed(
                 f"A rendition has a redact, so the file must keep the size {image['width']}x{image['height']}."
             )
-        return Copy(without_embedded(self._copy.content, self._limits), self._copy.suffix)
+        return RedactedPicture(without_embedded(self._redacted.content, self._limits), self._redacted.suffix)
 
     def losses(self, _: Image) -> list[str]:
         """Returns what the image loses by being replaced with the file, as phrases for the user."""

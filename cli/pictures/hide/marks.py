@@ -1,4 +1,4 @@
-"""The mark in a copy's file name, by which a repeated `hide` recognizes the copy.
+"""The mark in a redacted picture's file name, by which a repeated `hide` recognizes it.
 
 It is `hidden-<id of the hidden image>-<digest of the edit>`. Release 1.48.0 wrote it without the old name before it.
 """
@@ -13,13 +13,13 @@ MARK = re.compile(rf"{MARK_START}(?P<id>[0-9a-f]{{8}}(?:-[0-9a-f]{{4}}){{3}}-[0-
 EXTENSION = re.compile(r"\.[A-Za-z0-9]{1,5}$")
 
 
-def mark_for(image_id: str, edit_identity: str, copy_sha256: str) -> str:
-    digest = hashlib.sha256(f"{edit_identity} {copy_sha256}".encode()).hexdigest()
+def mark_for(image_id: str, edit_identity: str, redacted_sha256: str) -> str:
+    digest = hashlib.sha256(f"{edit_identity} {redacted_sha256}".encode()).hexdigest()
     return f"{MARK_START}{image_id}-{digest[:16]}"
 
 
 def hidden_ids(filename: str) -> list[str]:
-    """Returns the ids of the images that this one is a copy of.
+    """Returns the ids of the images that this one was redacted from.
 
     The last is the one that it has replaced.
     """

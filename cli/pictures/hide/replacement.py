@@ -1,10 +1,10 @@
-"""Puts a redacted copy in an image's place: uploads it under the image's key, and trashes the image.
+"""Puts a redacted picture in an image's place: uploads it under the image's key, and trashes the image.
 
-The copy's file name has a mark with the image's id and a digest of the edit, so that a later run finds the copy from
+Its file name has a mark with the image's id and a digest of the edit, so that a later run finds the upload from
 any machine. The mark isn't a tag or metadata, because an image may have as many of those as are allowed.
 
 Terms:
-- `old` is the image to hide, `copy` is the redacted file, and `new` is the image that the file's upload creates.
+- `old` is the image to hide, `redacted` is the edited file, and `new` is the image that the file's upload creates.
 - An earlier version is an image that once had the key. That key is then its `former_key`.
 - To refuse a file (`refuse_file`) makes the account reject every later upload of the same bytes, and keeps its
   sources from showing them from an origin.
@@ -18,9 +18,9 @@ import shlex
 from itertools import islice
 
 from cli.messages import RequestFailed, printable
-from cli.pictures.hide.copies import Copy, kept_renditions
 from cli.pictures.hide.edits import Edit
 from cli.pictures.hide.marks import MARK_START, hidden_ids, mark_for, marked_name
+from cli.pictures.hide.redacted import RedactedPicture, kept_renditions
 from image_processor_client import AsyncClient, ProcessingFailed
 from image_processor_client.resources import Image
 
@@ -34,14 +34,14 @@ class Replacement:
         self._client = client
         self._old = old
         self._edit = edit
-        # The API replaces only an image with a key. Without a key, the copy is uploaded as a separate image. Giving the
+        # The API replaces only an image with a key. Without a key, the upload becomes a separate image. Giving the
         # old image a key instead would be unsafe, because a source could then publish the unredacted picture.
         self._had_key = bool(old["key"] or old["former_key"] or old["trashed_key"])
 
     async def check_allowed(self) -> None:
         """Refuses an image that was fetched from a source's origin, and any caller but the image's owner.
 
-        Even an admin is refused, because the copy would land in the admin's own account.
+        Even an admin is refused, because the redacted picture would land in the admin's own account.
         """
         if self._old["is_copy"]:
             raise RequestFailed(
@@ -57,8 +57,8 @@ class Replacement:
             )
 
     async def find_upload(self) -> Image | None:
-        """Returns the copy that the same command has uploaded, or None if the image is current and has no copy yet."""
-        uploads = await self._uploaded_copies()
+        """Returns the same command's earlier upload, or None if the image is current and has no such upload yet."""
+        uploads = await self._earlier_uploads()
         for upload in uploads:
             if self._mark(upload["sha256"]) in upload["filename"]:
                 return upload
@@ -73,37 +73,37 @@ class Replacement:
             )
         return None
 
-    async def _uploaded_copies(self) -> list[Image]:
-        """Returns the usable copies that earlier runs have made of this image, with any edit."""
+    async def _earlier_uploads(self) -> list[Image]:
+        """Returns the usable uploads that earlier runs have made of this image, with any edit."""
         old_id = self._old["id"]
-        copies = []
+        uploads = []
         async for image in self._client.images(owner=self._old["owner"], name=f"{MARK_START}{old_id}-"):
             replaced_ids = hidden_ids(image["filename"])
             if replaced_ids and replaced_ids[-1] == old_id and self._can_take_over(image):
-                copies.append(image)
-        return copies
+                uploads.append(image)
+        return uploads
 
     def _can_take_over(self, upload: Image) -> bool:
-        """Returns whether a copy that an earlier run has uploaded can still take the old image's place.
+        """Returns whether an earlier run's upload can still take the old image's place.
 
         It can't if it has failed or has been replaced itself, or if the old image was restored under another key.
         """
         has_other_key = upload["status"] == "completed" and self._old["key"] not in (None, upload["key"])
         return upload["status"] != "failed" and not upload["former_key"] and not has_other_key
 
-    async def upload(self, copy: Copy) -> Image:
-        """Uploads the copy as the image's replacement, unless somebody has changed the image meanwhile."""
+    async def upload(self, redacted: RedactedPicture) -> Image:
+        """Uploads the redacted picture as the image's replacement, unless somebody has changed the image meanwhile."""
         client = self._client
         old = self._old
-        sha256 = hashlib.sha256(copy.content).hexdigest()
+        sha256 = hashlib.sha256(redacted.content).hexdigest()
         if sha256 == old["sha256"]:
             raise RequestFailed(
                 "The copy is the same file as the original, so it hides nothing more. Check STEPS or --file."
             )
-        renditions = kept_renditions(old, copy)
+        renditions = kept_renditions(old, redacted)
         current = await client.get(old["id"])
         has_moved = current["key"] != old["key"] or current["former_key"] != old["former_key"]
-        if has_moved or current["trashed"] or kept_renditions(current, copy) != renditions:
+        if has_moved or current["trashed"] or kept_renditions(current, redacted) != renditions:
             raise RequestFailed("Somebody has changed the image meanwhile. Start again with the current image's ID.")
 
         # Refuse the original's file first. Otherwise a tool that syncs a folder could upload that file again, and the
@@ -112,8 +112,8 @@ class Replacement:
         # `complete` adds the renditions that don't fit into the upload.
         first_renditions = dict(islice(renditions.items(), MAX_UPLOAD_RENDITIONS))
         return await client.upload(
-            copy.content,
-            filename=marked_name(current["filename"], self._mark(sha256), copy.suffix),
+            redacted.content,
+            filename=marked_name(current["filename"], self._mark(sha256), redacted.suffix),
             key=old["key"],
             replace=self._had_key,
             # An upload that replaces an image inherits that image's tags, metadata and window.
@@ -125,8 +125,8 @@ class Replacement:
             renditions=first_renditions or None,
         )
 
-    async def complete(self, new: Image, copy: Copy) -> Image:
-        """Waits until the uploaded copy is processed and has the old image's key, then adds its missing renditions."""
+    async def complete(self, new: Image, redacted: RedactedPicture) -> Image:
+        """Waits until the upload is processed and has the old image's key, then adds its missing renditions."""
         client = self._client
         old = self._old
         if self._had_key and new["replaces"] != old["id"]:
@@ -140,7 +140,7 @@ class Replacement:
         except ProcessingFailed as error:
             raise RequestFailed(f"The copy {new['id']} has failed, and replaces nothing: {printable(error)}") from None
         if not old["trashed"]:
-            for name, steps in kept_renditions(old, copy).items():
+            for name, steps in kept_renditions(old, redacted).items():
                 if name not in new["renditions"] or new["renditions"][name]["status"] != "completed":
                     await client.add_rendition(new["id"], name, steps)
         return new
@@ -173,7 +173,7 @@ class Replacement:
         if old_id in versions:
             await self._client.trash(old_id)
         for image_id in versions.keys() & (chosen_ids - {old_id}):
-            # A version with the copy's bytes isn't refused, because that would refuse the copy's file too.
+            # A version with the new image's bytes isn't refused, because that would refuse the new image too.
             if versions[image_id]["sha256"] != new["sha256"]:
                 await self._client.refuse_file(image_id)
             await self._client.trash(image_id)

@@ -1,4 +1,4 @@
-"""Lets a person look at the copy and the earlier versions, and decide."""
+"""Lets a person look at the redacted picture and the earlier versions, and decide."""
 
 import asyncio
 import os
@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 import typer
 
 from cli.messages import RequestFailed
-from cli.pictures.hide.copies import Copy
+from cli.pictures.hide.redacted import RedactedPicture
 from common.domain.images.filenames import fitting_name
 from image_processor_client import AsyncClient, Refused
 from image_processor_client.resources import Image
@@ -25,13 +25,13 @@ class Choices:
     to_keep: set[str] = field(default_factory=set)
 
 
-async def review(client: AsyncClient, old: Image, copy: Copy, versions: list[Image]) -> Choices:
-    """Asks about the copy, and about each earlier version that can be shown.
+async def review(client: AsyncClient, old: Image, redacted: RedactedPicture, versions: list[Image]) -> Choices:
+    """Asks about the redacted picture, and about each earlier version that can be shown.
 
-    Raises RequestFailed if the person declines the copy.
+    Raises RequestFailed if the person declines the redacted picture.
     """
     with TemporaryDirectory(prefix="hide-") as folder:
-        await asyncio.to_thread(Path(folder, f"copy{copy.suffix}").write_bytes, copy.content)
+        await asyncio.to_thread(Path(folder, f"copy{redacted.suffix}").write_bytes, redacted.content)
         names = {}
         for each in versions:
             name = fitting_name(each["id"], each["content_type"])
@@ -41,7 +41,7 @@ async def review(client: AsyncClient, old: Image, copy: Copy, versions: list[Ima
             except Refused as error:
                 typer.echo(f"The earlier version {each['id']} can't be shown, so it stays: {error}")
         typer.echo(f"Look at the files in this private folder, which is removed after your answers:\n  {folder}")
-        if not await confirm(f"Replace {old['id']} with copy{copy.suffix}, and trash it?"):
+        if not await confirm(f"Replace {old['id']} with copy{redacted.suffix}, and trash it?"):
             raise RequestFailed("This run has changed nothing.")
         question = "Does the earlier version {} show the area too? Then it is trashed, and its file refused."
         to_trash = {image_id for image_id, name in names.items() if await confirm(question.format(name))}

@@ -1,7 +1,7 @@
 """Lets the service draw the boxes for `hide`, from steps such as `redact:300x80+40+500:000000`.
 
 STEPS is the command's argument. It has redactions, which cover an area, and may have output steps, which only choose
-how the file is encoded. The result is the copy, which will replace the image.
+how the file is encoded. The result is the redacted picture, which will replace the image.
 """
 
 from dataclasses import replace
@@ -9,7 +9,7 @@ from http import HTTPStatus
 from urllib.parse import quote
 
 from cli.messages import RequestFailed, WrongUsage, printable
-from cli.pictures.hide.copies import Copy
+from cli.pictures.hide.redacted import RedactedPicture
 from common.domain.processings.processing import parse, split
 from common.domain.steps import Hidden, Redact
 from common.domain.visibility.hiding import hidden_by, hiding_steps
@@ -25,9 +25,9 @@ OUTPUT_STEPS = ("format", "quality", "max-bytes", "effort", "frame", "background
 ANIMATED_FORMATS = ("png", "gif", "webp")
 LOSSY_FORMATS = ("jpeg", "jpg", "webp", "avif")
 OPAQUE_FORMATS = ("jpeg", "jpg", "bmp")
-# A lossy copy of this size fits the default MAX_UPLOAD_BYTES.
-MAX_LOSSY_COPY_BYTES = 10_000_000
-# If the service can't make the copy at the full size, its sides are divided by each of these numbers in turn.
+# A lossy picture of this size fits the default MAX_UPLOAD_BYTES.
+MAX_LOSSY_BYTES = 10_000_000
+# If the service can't make the picture at the full size, its sides are divided by each of these numbers in turn.
 SIZE_DIVISORS = (2, 4, 8)
 
 
@@ -62,17 +62,17 @@ class StepEdit:
         else:
             self._output_arguments[name] = argument
 
-    async def make_copy(self, client: AsyncClient, image: Image) -> Copy:
-        """Returns a copy of the image with the steps applied, as large as the service can make it.
+    async def redact(self, client: AsyncClient, image: Image) -> RedactedPicture:
+        """Returns the picture with the steps applied, as large as the service can make it.
 
         Raises RequestFailed if one of the redactions covers nothing.
         """
-        copy = await self._largest_copy(client, image)
-        if copy.reduced_size:
+        redacted = await self._largest_redacted(client, image)
+        if redacted.reduced_size:
             await self._check_sources_still_hide(client, image)
         for step in self._redactions:
-            await self._check_covers_something(client, image, step, copy.reduced_size)
-        return copy
+            await self._check_covers_something(client, image, step, redacted.reduced_size)
+        return redacted
 
     async def _check_covers_something(
         self, client: AsyncClient, image: Image, step: Redact, reduced_size: Size | None
@@ -84,7 +84,7 @@ class StepEdit:
         The service doesn't report that. So this renders the area once in black and once in white, and the two files
         are equal only if nothing was painted.
         """
-        output = [*_resize_steps(reduced_size), f"format:{self._copy_format(image)}"]
+        output = [*_resize_steps(reduced_size), f"format:{self._output_format(image)}"]
         if "frame" in self._output_arguments:
             output.append("frame:1")
         black = await client.preview(image["id"], "|".join([replace(step, style="000000").canonical, *output]))
@@ -96,7 +96,7 @@ class StepEdit:
             )
 
     async def _check_sources_still_hide(self, client: AsyncClient, image: Image) -> None:
-        """Refuses a reduced copy unless STEPS also covers each area that a source hides in this image.
+        """Refuses a reduced picture unless STEPS also covers each area that a source hides in this image.
 
         A source names its areas in pixels, so in a smaller picture it would hide the wrong place.
         """
@@ -118,7 +118,7 @@ class StepEdit:
                     f"hide the right area. Add this to STEPS: |{'|'.join(missing_redactions)}"
                 )
 
-    async def _largest_copy(self, client: AsyncClient, image: Image) -> Copy:
+    async def _largest_redacted(self, client: AsyncClient, image: Image) -> RedactedPicture:
         """Tries the full size and then smaller sizes, because only the service knows its limits.
 
         Raises the service's refusal of the smallest size.
@@ -127,12 +127,12 @@ class StepEdit:
         *larger, smallest = reduced
         for size in (None, *larger):  # None is the full size
             try:
-                return await self._render_copy(client, image, size)
+                return await self._render_redacted(client, image, size)
             except Refused as error:
                 if error.status != HTTPStatus.UNPROCESSABLE_ENTITY:
                     raise
         try:
-            return await self._render_copy(client, image, smallest)
+            return await self._render_redacted(client, image, smallest)
         except Refused as error:
             is_animated = image.get("frames") not in (None, 1)
             if error.status == HTTPStatus.UNPROCESSABLE_ENTITY and is_animated:
@@ -140,28 +140,28 @@ class StepEdit:
                 raise RequestFailed(f"{printable(error)}\n{advice}") from None
             raise
 
-    async def _render_copy(self, client: AsyncClient, image: Image, reduced_size: Size | None) -> Copy:
-        copy_format = self._copy_format(image)
-        is_lossy = copy_format in LOSSY_FORMATS and self._output_arguments.get("quality") != "lossless"
-        defaults = {"quality": "95", "max-bytes": str(MAX_LOSSY_COPY_BYTES)} if is_lossy else {}
-        output = {**defaults, **self._output_arguments, "format": copy_format}
+    async def _render_redacted(self, client: AsyncClient, image: Image, reduced_size: Size | None) -> RedactedPicture:
+        output_format = self._output_format(image)
+        is_lossy = output_format in LOSSY_FORMATS and self._output_arguments.get("quality") != "lossless"
+        defaults = {"quality": "95", "max-bytes": str(MAX_LOSSY_BYTES)} if is_lossy else {}
+        output = {**defaults, **self._output_arguments, "format": output_format}
         output_steps = [f"{name}:{argument}" for name, argument in output.items()]
         redactions = [step.canonical for step in self._redactions]
         processing = "|".join([*redactions, *_resize_steps(reduced_size), *output_steps])
-        return Copy(await client.preview(image["id"], processing), f".{copy_format}", reduced_size)
+        return RedactedPicture(await client.preview(image["id"], processing), f".{output_format}", reduced_size)
 
     def losses(self, image: Image) -> list[str]:
         """Returns what the image loses by being encoded again, as phrases for the user."""
-        copy_format = self._copy_format(image)
+        output_format = self._output_format(image)
         lost = ["EXIF data, and some quality"]
-        keeps_animation = copy_format in ANIMATED_FORMATS and "frame" not in self._output_arguments
+        keeps_animation = output_format in ANIMATED_FORMATS and "frame" not in self._output_arguments
         if image.get("frames") != 1 and not keeps_animation:
             lost.append("any animation")
-        if copy_format in OPAQUE_FORMATS and image["content_type"] != "image/jpeg":
+        if output_format in OPAQUE_FORMATS and image["content_type"] != "image/jpeg":
             lost.append("any transparency")
         return lost
 
-    def _copy_format(self, image: Image) -> str:
+    def _output_format(self, image: Image) -> str:
         """Returns the format that STEPS names, or else a web format.
 
         An original in a web format keeps it, because renditions that name no format have their original's.
@@ -176,7 +176,7 @@ class StepEdit:
 
 
 def _resize_steps(size: Size | None) -> list[str]:
-    """Returns the step that reduces a copy to this size, or no step for the full size."""
+    """Returns the step that reduces a picture to this size, or no step for the full size."""
     if size is None:
         return []
     width, height = size

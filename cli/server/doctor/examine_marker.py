@@ -5,8 +5,8 @@ from common.errors import Unavailable
 from common.ports import Ports
 from common.usecases.mark_store import (
     ADVICE,
-    COPY_ADVICE,
-    COPY_FINDING,
+    CLONE_ADVICE,
+    CLONE_FINDING,
     MARKERS,
     Ownership,
     knows_objects,
@@ -30,7 +30,7 @@ async def examine_marker(ports: Ports) -> Finding:
 
     is_refused = ownership is Ownership.FOREIGN and not has_images
     if not is_refused and is_shared:
-        return Finding(level=Grade.WARNING, detail=COPY_FINDING, advice=COPY_ADVICE)
+        return Finding(level=Grade.WARNING, detail=CLONE_FINDING, advice=CLONE_ADVICE)
     match ownership:
         case Ownership.OWN:
             return Finding(detail="the store belongs to this database")

@@ -3,7 +3,7 @@
 In `watermark:ID:at:end+10:start+5p:20p:0:1`, the *placement* is `end+10:start+5p:20p:0`. It has two *places*: 10 pixels
 from the right edge, and 5 % from the top. Two *extents* follow: 20 % of the picture's width, and any height.
 
-A *mark* is the watermark's image. It may be drawn several times, and each of these is a *copy*.
+A *mark* is the watermark's image. It may be drawn several times, and each of these is a *repeat*.
 """
 
 import re
@@ -17,10 +17,10 @@ from common.formats import Size
 
 # A mark isn't enlarged beyond this many pixels a side, unless the picture is larger.
 MAX_MARK_SIDE = 4096
-# If `spread` would make more copies than this, it makes only a few along each side.
-_CROWDED_COPIES = 100
-_COPIES_PER_SIDE_IF_CROWDED = 6
-# The pixels between copies, if `spread` can't fit two whole ones.
+# If `spread` would make more repeats than this, it makes only a few along each side.
+_CROWDED_REPEATS = 100
+_REPEATS_PER_SIDE_IF_CROWDED = 6
+# The pixels between repeats, if `spread` can't fit two whole ones.
 _NARROW_GAP = 10
 _MAX_PERCENT = 999
 # Pixels such as `-10`, or a percentage such as `2.5p`.
@@ -69,7 +69,7 @@ class Extent(NamedTuple):
 class Align(StrEnum):
     """Where a watermark lies along one side.
 
-    TILE repeats it outwards from the middle. SPREAD puts as many whole copies as fit from edge to edge.
+    TILE repeats it outwards from the middle. SPREAD puts as many whole repeats as fit from edge to edge.
     """
 
     START = "start"
@@ -83,7 +83,7 @@ class Place(NamedTuple):
     """A watermark's place along one side of the picture.
 
     A positive `offset` leads inwards from START or END, and towards the end from MIDDLE. For TILE, it is the gap
-    between copies.
+    between repeats.
     """
 
     align: Align
@@ -103,10 +103,10 @@ class Place(NamedTuple):
         return f"{self.align}{plus}{self.offset.canonical}"
 
     def starts(self, side: int, length: int, max_spread: int) -> range:
-        """Returns where each copy of a watermark of this length begins, which may be outside the picture.
+        """Returns where each repeat of a watermark of this length begins, which may be outside the picture.
 
-        For example, `end+10` puts a watermark of 30 pixels at 60 on a side of 100. `max_spread` is the most copies that
-        SPREAD may make.
+        For example, `end+10` puts a watermark of 30 pixels at 60 on a side of 100. `max_spread` is the most repeats
+        that SPREAD may make.
         """
         offset = self.offset.of(side)
         free_space = side - length
@@ -168,32 +168,32 @@ class Placement(NamedTuple):
         return max(side, MAX_MARK_SIDE) if self.enlarges else MAX_SIDE
 
     def starts(self, size: Size, mark_size: Size) -> tuple[range, range]:
-        """Returns the left edges and the top edges of the mark's copies."""
+        """Returns the left edges and the top edges of the mark's repeats."""
         width, height = size
         mark_width, mark_height = mark_size
         is_spread = self.x.align is Align.SPREAD and self.y.align is Align.SPREAD
-        is_crowded = is_spread and (width // mark_width) * (height // mark_height) > _CROWDED_COPIES
-        max_spread = _COPIES_PER_SIDE_IF_CROWDED if is_crowded else MAX_SIDE
+        is_crowded = is_spread and (width // mark_width) * (height // mark_height) > _CROWDED_REPEATS
+        max_spread = _REPEATS_PER_SIDE_IF_CROWDED if is_crowded else MAX_SIDE
         return self.x.starts(width, mark_width, max_spread), self.y.starts(height, mark_height, max_spread)
 
 
 def _tiled_starts(side: int, length: int, gap: int) -> range:
-    """Returns the starts of copies that cover the whole side, with one copy in its middle.
+    """Returns the starts of repeats that cover the whole side, with one repeat in its middle.
 
-    For example, copies of 30 pixels with a gap of 10 begin at -5, 35 and 75 on a side of 100.
+    For example, repeats of 30 pixels with a gap of 10 begin at -5, 35 and 75 on a side of 100.
     """
     stride = length + gap
     centred = (side - length) // 2
     return range(centred % stride - stride, side, stride)
 
 
-def _spread_starts(side: int, length: int, max_copies: int) -> range:
-    """Returns the starts of whole copies at equal distances, from edge to edge.
+def _spread_starts(side: int, length: int, max_repeats: int) -> range:
+    """Returns the starts of whole repeats at equal distances, from edge to edge.
 
-    For example, copies of 30 pixels begin at 0, 35 and 70 on a side of 100.
+    For example, repeats of 30 pixels begin at 0, 35 and 70 on a side of 100.
     """
-    copies = min(side // length, max_copies)
-    if copies < 2:
+    repeats = min(side // length, max_repeats)
+    if repeats < 2:
         return range(0, side, length + _NARROW_GAP)
-    stride = (side - length) // (copies - 1)
-    return range(0, side, stride)[:copies]
+    stride = (side - length) // (repeats - 1)
+    return range(0, side, stride)[:repeats]

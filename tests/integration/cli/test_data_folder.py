@@ -33,7 +33,7 @@ def start(monkeypatch, tmp_path, capsys):
     """Starts `serve` up to the moment at which it would listen, and returns its log."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("POSTGRES_URL", raising=False)
-    monkeypatch.setattr(serve, "run", lambda name, settings, program: serve.migrate_with_copy(settings))
+    monkeypatch.setattr(serve, "run", lambda name, settings, program: serve.migrate_with_rollback_file(settings))
     monkeypatch.setattr(serve, "configure_logging", lambda *_: None)
 
     def start(folder):

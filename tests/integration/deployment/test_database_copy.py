@@ -213,7 +213,7 @@ async def test_an_upgraded_database_needs_no_claim_and_its_copy_does(production,
 async def test_a_running_gateway_notices_that_a_dump_was_loaded(production, tmp_path):
     async with started(production, tmp_path) as ports:
         await execute(production, "UPDATE database_id SET place = '1/16384'")
-        watch = asyncio.create_task(guard_database.watch_for_copy(ports))
+        watch = asyncio.create_task(guard_database.watch_for_clone(ports))
         await eventually(ports.blobs.is_shared, "the gateway to notice the copy")
         watch.cancel()
         assert not await deletes_objects(ports)

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from common.adapters.sql.connections.sqlite_files import copy_aside, revision_of
+from common.adapters.sql.connections.sqlite_files import revision_of, save_rollback_file
 from common.config.settings import Settings
 from tests.support.data_folders import DataFolder
 from worker.app import upkeep_policy
@@ -26,7 +26,7 @@ def make_old(path, days):
 @pytest.mark.parametrize(("days", "stays"), [(2.1, False), (1.9, True)])
 def test_the_copy_goes_after_trash_days(data, days, stays):
     database = data.path / "images.db"
-    copy = copy_aside(database, revision_of(database))
+    copy = save_rollback_file(database, revision_of(database))
     make_old(copy, days)
 
     data.run(lambda _, ports: do_chores(ports, POLICY))
@@ -35,7 +35,7 @@ def test_the_copy_goes_after_trash_days(data, days, stays):
 
 
 def test_the_operators_own_files_stay(data):
-    own = [copy_aside(data.path / "images.db", name) for name in ("2026", "before")]
+    own = [save_rollback_file(data.path / "images.db", name) for name in ("2026", "before")]
     own.append(data.path / "images-0001.db")
     own[-1].write_text("Not a database.")
     for path in own:

@@ -93,7 +93,7 @@ CARRIERS = {
 async def test_what_is_embedded_goes_and_the_picture_looks_the_same(edited, name):
     edit = edited(CARRIERS[name])
 
-    copy = await edit.make_copy(None, IMAGE)
+    copy = await edit.redact(None, IMAGE)
 
     assert SECRET not in copy.content
     assert looks(copy.content) == looks(CARRIERS[name])
@@ -104,7 +104,7 @@ async def test_adobe_rgb_that_only_exif_names_stays(edited):
     exif = Image.Exif()
     exif[0x8769] = {0xA001: 0xFFFF, 0xA005: {1: "R03"}, 0x927C: SECRET}
 
-    copy = await edited(saved("JPEG", exif=exif)).make_copy(None, IMAGE)
+    copy = await edited(saved("JPEG", exif=exif)).redact(None, IMAGE)
 
     assert SECRET not in copy.content
     assert is_adobe_rgb(read_header(copy.content, Limits()).exif)
@@ -124,14 +124,14 @@ UNSURE = {
 @pytest.mark.parametrize("name", UNSURE)
 async def test_a_file_that_may_keep_another_picture_is_refused(edited, name):
     with pytest.raises(RequestFailed, match="Export it as a new JPEG, PNG or WebP"):
-        await edited(UNSURE[name]).make_copy(None, IMAGE)
+        await edited(UNSURE[name]).redact(None, IMAGE)
 
 
 async def test_the_unedited_original_is_refused_although_cleaning_changes_it(edited):
     content = CARRIERS["JPEG Exif"]
 
     with pytest.raises(RequestFailed, match="same file as the original"):
-        await edited(content).make_copy(None, IMAGE | {"sha256": hashlib.sha256(content).hexdigest()})
+        await edited(content).redact(None, IMAGE | {"sha256": hashlib.sha256(content).hexdigest()})
 
 
 LAYERED = {

@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from cli.embedded.settings import folder_settings
 from cli.server import serve
-from common.adapters.sql.connections.sqlite_files import copy_aside, revision_of
+from common.adapters.sql.connections.sqlite_files import revision_of, save_rollback_file
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.setting_warnings import warn_once
 from common.errors import WrongConfiguration
@@ -137,12 +137,12 @@ def test_setting_without_effect_is_named(start, monkeypatch, name, value):
     assert "".join(warnings).count(f"{name} has no effect") == 1
 
 
-def test_copy_aside_has_what_is_still_in_the_write_ahead_log(tmp_path):
+def test_rollback_file_has_what_is_still_in_the_write_ahead_log(tmp_path):
     with closing(sqlite3.connect(tmp_path / "images.db")) as database:
         database.executescript(
             "PRAGMA journal_mode = WAL; CREATE TABLE alembic_version AS SELECT '0026' AS version_num"
         )
-        copy = copy_aside(tmp_path / "images.db", "0026")
+        copy = save_rollback_file(tmp_path / "images.db", "0026")
     assert (copy.name, revision_of(copy)) == ("images-0026.db", "0026")
 
 

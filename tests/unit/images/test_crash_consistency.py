@@ -533,7 +533,7 @@ DEEDS = {
         one_that_was_kept_for_long,
         expire,
         f"upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
-        "upkeep.claim_chore upkeep.now upkeep.trashed_before upkeep.now upkeep.remove_upgrade_copies "
+        "upkeep.claim_chore upkeep.now upkeep.trashed_before upkeep.now upkeep.remove_rollback_files "
         "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets "
         "blobs.is_shared blobs.keys upkeep.scan upkeep.claim_chore",
     ),

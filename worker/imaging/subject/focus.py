@@ -1,6 +1,6 @@
 """Chooses what `fill:auto` keeps: people first, else what stands out, else the middle.
 
-It looks at a small copy of the picture, so it costs about the same at any size. Each cell of the copy gets a worth, and
+It looks at the picture at a small size, so it costs about the same for any picture. Each cell gets a worth, and
 the crop slides to where it keeps the most. `scripts/bench crops` measures the result.
 """
 
@@ -30,7 +30,7 @@ _EDGE_LOSS = 0.9
 # A crop loses this share of its worth, times its distance from the middle as a fraction of the side.
 _PULL_TO_MIDDLE = 0.4
 _POSITIONS = 200
-# Each pixel of the copy is the mean of this many, squared. The mean of all would cost more than the rest together.
+# Each pixel of the planes is the mean of this many, squared. The mean of all would cost more than the rest together.
 _SAMPLES = 3
 
 
@@ -44,14 +44,14 @@ def focus_of(frames: Iterable[Image.Image], size: Size) -> Point:
         share = size[0] * image.height / (size[1] * image.width)
         if share == 1:
             break
-        if (worth := _worth(_small_copy(image))) is not None:
+        if (worth := _worth(_small_planes(image))) is not None:
             if share < 1:
                 return _best_position(worth.sum(axis=0), share), CENTER[1]
             return CENTER[0], _best_position(worth.sum(axis=1), 1 / share)
     return CENTER
 
 
-def _small_copy(image: Image.Image) -> Array:
+def _small_planes(image: Image.Image) -> Array:
     """Returns planes of red, green, blue and alpha, from 0 to 1.
 
     Gray lies under what is transparent.

@@ -29,7 +29,7 @@ from common.adapters.sql.connections.erasure_check import refuse_erased, select_
 from common.adapters.sql.connections.postgres_executor import PostgresExecutor, set_isolation
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script, Statement
 from common.adapters.sql.connections.sqlite_executor import SqliteExecutor
-from common.adapters.sql.connections.sqlite_files import remove_copies, rewrite
+from common.adapters.sql.connections.sqlite_files import remove_rollback_files, rewrite
 
 T = TypeVar("T")
 # As many as a gateway allows searches, so that the slot that it reserves for other accounts has a connection.
@@ -209,10 +209,10 @@ class Database:
             async with self._write_lock:
                 await asyncio.to_thread(rewrite, Path(str(self._engine.url.database)))
 
-    async def remove_upgrade_copies(self, before: datetime) -> list[Path]:
+    async def remove_rollback_files(self, before: datetime) -> list[Path]:
         if self.is_postgres:
             return []
-        return await asyncio.to_thread(remove_copies, Path(str(self._engine.url.database)), before)
+        return await asyncio.to_thread(remove_rollback_files, Path(str(self._engine.url.database)), before)
 
     def now(self) -> datetime:
         """Returns the time by this process's clock, which is also SQLite's."""

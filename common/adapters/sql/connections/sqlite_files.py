@@ -130,13 +130,13 @@ def temporary_files_beside(database: Path) -> Iterator[None]:
             connection.execute("PRAGMA temp_store_directory = ''")
 
 
-def copy_aside(database: Path, revision: str) -> Path:
-    """Returns the copy, which is whole and on the disk.
+def save_rollback_file(database: Path, revision: str) -> Path:
+    """Copies the database before a migration, and returns the file, which is whole and on the disk.
 
     Raises Unavailable.
     """
-    copy = database.with_name(f"{database.stem}-{revision}{database.suffix}")
-    draft = copy.with_name(f".{copy.name}.new")
+    rollback_file = database.with_name(f"{database.stem}-{revision}{database.suffix}")
+    draft = rollback_file.with_name(f".{rollback_file.name}.new")
     try:
         draft.unlink(missing_ok=True)
         draft.touch(0o600)
@@ -146,27 +146,29 @@ def copy_aside(database: Path, revision: str) -> Path:
             target.execute("PRAGMA journal_mode = DELETE")
         with draft.open("rb") as file:
             flush_to_disk(file.fileno())
-        draft.replace(copy)
+        draft.replace(rollback_file)
     except (sqlite3.Error, OSError) as error:
         draft.unlink(missing_ok=True)
         raise Unavailable(
-            "database", f"cannot copy it to {copy} before the migration: {error}. Make room there"
+            "database", f"cannot copy it to {rollback_file} before the migration: {error}. Make room there"
         ) from error
-    return copy
+    return rollback_file
 
 
-def remove_copies(database: Path, before: datetime) -> list[Path]:
-    """Removes the copies that `copy_aside` made before that time, and returns them.
+def remove_rollback_files(database: Path, before: datetime) -> list[Path]:
+    """Removes the files that `save_rollback_file` made before that time, and returns them.
 
     A file counts only if it has the revision that its name says, because an operator's own copy may be named alike.
     Raises Unavailable.
     """
     removed = []
     try:
-        for copy in database.parent.glob(f"{database.stem}-[0-9][0-9][0-9][0-9]{database.suffix}"):
-            if copy.stat().st_mtime < before.timestamp() and _has_revision(copy, copy.stem.rpartition("-")[2]):
-                copy.unlink()
-                removed.append(copy)
+        for rollback_file in database.parent.glob(f"{database.stem}-[0-9][0-9][0-9][0-9]{database.suffix}"):
+            if rollback_file.stat().st_mtime < before.timestamp() and _has_revision(
+                rollback_file, rollback_file.stem.rpartition("-")[2]
+            ):
+                rollback_file.unlink()
+                removed.append(rollback_file)
     except OSError as error:
         raise Unavailable("database", f"cannot remove its old copy {error.filename}: {error.strerror}") from error
     return removed

@@ -142,8 +142,8 @@ class SqlUpkeep:
         forgotten = delete(DELIVERIES).where(tuple_(columns.webhook_id, columns.event_id).in_(old))
         return (await self._db.execute(forgotten)).rowcount
 
-    async def remove_upgrade_copies(self, before: datetime) -> list[Path]:
-        return await self._db.remove_upgrade_copies(before)
+    async def remove_rollback_files(self, before: datetime) -> list[Path]:
+        return await self._db.remove_rollback_files(before)
 
     async def claim_chore(self, name: str, every: timedelta) -> bool:
         due_at = {"due_at": self._db.after(every)}

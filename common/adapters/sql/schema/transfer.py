@@ -143,7 +143,7 @@ class TransferTarget:
             )
         return counts
 
-    async def mark_as_copy(self) -> None:
+    async def mark_as_clone(self) -> None:
         """Records a place that no PostgreSQL database has, so that this one deletes no object until it is claimed."""
         await self._postgres.execute(
             "INSERT INTO database_id (id, value, place) VALUES (1, $1, 'a server''s folder') "

@@ -1,4 +1,4 @@
-"""The redacted copy that `hide` puts in an image's place, and which of the image's renditions the copy can keep."""
+"""The redacted picture that `hide` puts in an image's place, and which of the image's renditions it can keep."""
 
 from dataclasses import dataclass
 
@@ -8,27 +8,27 @@ from image_processor_client.resources import Image, Rendition
 
 
 @dataclass(frozen=True, slots=True)
-class Copy:
-    """A redacted picture. It has a `reduced_size` only if the service couldn't make it as large as the original."""
+class RedactedPicture:
+    """It has a `reduced_size` only if the service couldn't make it as large as the original."""
 
     content: bytes
     suffix: str
     reduced_size: Size | None = None
 
 
-def kept_renditions(image: Image, copy: Copy) -> dict[str, str]:
-    """Returns the steps of the renditions that the copy gets, by name. The image's first rendition comes first."""
+def kept_renditions(image: Image, redacted: RedactedPicture) -> dict[str, str]:
+    """Returns the steps of the redacted picture's renditions, by name. The image's first rendition comes first."""
     renditions = image["renditions"]
     names = sorted(renditions, key=lambda name: name != image["rendition"])
     return {
         name: renditions[name]["processing"]
         for name in names
-        if not why_rendition_is_lost(image, renditions[name], copy)
+        if not why_rendition_is_lost(image, renditions[name], redacted)
     }
 
 
-def why_rendition_is_lost(image: Image, rendition: Rendition, copy: Copy) -> str | None:
-    """Returns why the copy can't have one of the image's renditions, or None if it can."""
+def why_rendition_is_lost(image: Image, rendition: Rendition, redacted: RedactedPicture) -> str | None:
+    """Returns why the redacted picture can't have one of the image's renditions, or None if it can."""
     steps = rendition["processing"].split("|")
     if rendition["status"] == "failed":
         return "has failed"
@@ -37,6 +37,6 @@ def why_rendition_is_lost(image: Image, rendition: Rendition, copy: Copy) -> str
     if any(step.startswith(("page:", "second:", "format:svg")) and step != "page:1" for step in steps):
         return "can't be made from a plain picture"
     names_an_area = Hidden.AREA in rendition["hides"] or any(step.startswith("crop:") for step in steps)
-    if copy.reduced_size and names_an_area:
+    if redacted.reduced_size and names_an_area:
         return "names an area in pixels, which would lie elsewhere in the smaller copy"
     return None
