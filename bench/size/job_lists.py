@@ -18,7 +18,8 @@ from bench.running import run_command, running
 from bench.size.backlog import QUICK_SIZES, SIZES, TIMEOUT_SECONDS, Observer, bearer, filled
 from bench.waiting_jobs import OWNER, WaitingJobs
 from common.adapters.sql.images.tables import RENDITIONS
-from common.adapters.sql.jobs.states import NO_JOB, State
+from common.adapters.sql.jobs.states import NO_JOB
+from common.domain.jobs.job import JobState
 from common.domain.jobs.report import ListedState
 from common.ports.report_store import JobPosition
 from common.runtime.connections import DIRECT
@@ -37,8 +38,8 @@ PAGES = {
     "idle `owner`": ("other", False),
 }
 _CHANGES: dict[str, dict[str, Any]] = {
-    "running": {"state": State.RUNNING},
-    "delayed": {"state": State.DELAYED},
+    "running": {"state": JobState.RUNNING},
+    "delayed": {"state": JobState.DELAYED},
     "failed": {"outcome": "failed", "failure_code": "time-limit", "failure_detail": "Too slow.", **NO_JOB},
 }
 

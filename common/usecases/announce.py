@@ -21,7 +21,7 @@ async def announce(ports: Ports, job: Job) -> Image | None:
     """
     # Renditions that only a link asked for aren't cached.
     image = None if job.rendition.asked_by is AskedBy.LINK else await _update_cache(ports, job)
-    if job.state.has_outcome:
+    if job.has_outcome:
         await notify(ports, job.image_id)
     return image
 

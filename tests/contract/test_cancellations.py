@@ -284,9 +284,7 @@ async def test_each_job_ends_once_while_cancels_race_claims_retries_and_replacem
         ids = [each.id for each in image.renditions]
         retries.update(job.id for job in await images.retry_failed(*ids))
         await images.end_pauses(*ids)
-        ends.update(
-            [(await end(images, job))[0].id for job in await images.all_jobs([image.id]) if not job.is_finished]
-        )
+        ends.update([(await end(images, job))[0].id for job in await images.all_jobs([image.id]) if job.state])
 
     async def race(*actions):
         await asyncio.gather(*(action(Random(dice.random())) for action in dice.sample(actions, len(actions))))
@@ -308,7 +306,7 @@ async def test_each_job_ends_once_while_cancels_race_claims_retries_and_replacem
     assert retries
     assert ends == retries + Counter(job_ids())
     jobs = await images.all_jobs([each.id for each in uploads])
-    assert all(job.is_finished for job in jobs)
+    assert all(job.state is None for job in jobs)
     whole = [each.id for each in uploads if all(job.rendition.result for job in jobs if job.image_id == each.id)]
     assert await holder(images) == (whole or [uploads[0].id])[-1]
     events = await images.execute(select(EVENTS.c.image_id).where(EVENTS.c.type == "image.completed"))

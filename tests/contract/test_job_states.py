@@ -12,14 +12,14 @@ async def test_each_write_leads_to_its_state(images):
         (lambda: images.mark_queued(job.id, job.fence, HOUR), JobState.QUEUED),
         (lambda: images.claim(job.id, HOUR), JobState.RUNNING),
         (lambda: images.requeue(job.id, job.fence, PAST, cause(ERROR), outage=False), JobState.DELAYED),
-        (lambda: images.take_due(1, HOUR), JobState.QUEUED),
+        (lambda: images.take_due(1, HOUR), JobState.OFFERED),
         (lambda: images.claim(job.id, PAST), JobState.RUNNING),
-        (lambda: images.take_due(1, HOUR), JobState.QUEUED),
+        (lambda: images.take_due(1, HOUR), JobState.OFFERED),
         (lambda: images.fail(job.id, job.fence, FAILURE, HOUR), JobState.FAILING),
-        (lambda: images.finish(job.id, job.fence), JobState.FAILED),
+        (lambda: images.finish(job.id, job.fence), None),
         (lambda: images.retry_failed(job.id), JobState.DELAYED),
         (lambda: images.claim(job.id, HOUR), JobState.RUNNING),
-        (lambda: images.complete(job.id, job.fence, RESULT), JobState.COMPLETED),
+        (lambda: images.complete(job.id, job.fence, RESULT), None),
     ]
     job = (await images.scan(None, 1))[0].job
     assert job.state is JobState.NEW

@@ -142,7 +142,7 @@ class _BatchDispatcher:
     async def dispatch(self, jobs: list[Job]) -> None:
         # A job that may crash a worker comes last, after the jobs that only ran beside it.
         for job in sorted(jobs, key=lambda job: job.crashes):
-            queue = _DEAD_LETTER_QUEUE if job.state.has_outcome else job.queue
+            queue = _DEAD_LETTER_QUEUE if job.has_outcome else job.queue
             if self._skips(queue):
                 continue
 
@@ -161,7 +161,7 @@ class _BatchDispatcher:
         """Queues the job, unless it has ended or has crashed too many workers."""
         lacks_broker = self._lacks_broker()
 
-        if job.state.has_outcome:  # it is due only because its dead letter isn't confirmed
+        if job.has_outcome:  # it is due only because its dead letter isn't confirmed
             if job.rendition.failure is not None:
                 await send_dead_letter(self._ports, job)
             DISPATCHED.labels("dead-letter").inc()

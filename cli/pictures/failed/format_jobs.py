@@ -55,11 +55,11 @@ def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def _flatten(job: Job) -> dict[str, Any]:
-    """Returns the job's fields beside its upload's and its rendition's, without those that only serve `Job.state`."""
+    """Returns the job's fields beside its upload's and its rendition's."""
     own = asdict(job, dict_factory=_stored_fields)
     upload: dict[str, Any] = own.pop("upload")
     rendition: dict[str, Any] = own.pop("rendition")
-    del own["has_message"], own["is_finished"], own["has_stale_upload"]
+    del own["state"], own["has_stale_upload"]
     del upload["own_version"], upload["changed_at"], upload["key_state"]
     upload |= key_fields(job.upload.key_state)
     if job.rendition.is_first:

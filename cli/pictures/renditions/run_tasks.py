@@ -186,7 +186,7 @@ class TaskRunner:
         still_pending = []
         for task in self._pending:
             job = job_of(task, jobs[task.image.id])
-            if job and not job.state.has_outcome and not job.denied_since:
+            if job and not job.has_outcome and not job.denied_since:
                 still_pending.append(task)
                 if job.last_error:
                     self._waiting_job_errors.append(job.last_error)
@@ -206,7 +206,7 @@ class TaskRunner:
         if job is None:
             self._report.skipped.add(CHANGED_MEANWHILE)
             return
-        is_denied = not job.state.has_outcome  # `_poll` passes on no other unfinished job
+        is_denied = not job.has_outcome  # `_poll` passes on no other unfinished job
         if is_denied:
             self._report.add_failure(task.image, FILE_DENIED)
             return

@@ -45,4 +45,4 @@ class Entry:
     @property
     def has_outcome(self) -> bool:
         """Whether no worker is about to store or remove one of its objects."""
-        return self.job is None or self.job.state.has_outcome
+        return self.job is None or self.job.has_outcome

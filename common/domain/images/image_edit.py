@@ -21,7 +21,7 @@ from common.domain.events.event import EventType
 from common.domain.images.deletion import Deletion
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.rendition import AskedBy, Rendition, Result
-from common.domain.jobs.job import Job, processings_by_name
+from common.domain.jobs.job import Job, JobState, processings_by_name
 from common.domain.visibility.hiding import first_processings_of
 from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
 
@@ -157,7 +157,7 @@ class ImageEdit:
         """
         reset_counters = {"attempts": 0, "outages": 0, "crashes": 0, "remake_failure": None, "delay": None}
         with self._invalidating_paths():
-            self.queued = self.change(job, fence=job.fence + 1, **reset_counters, **changes)
+            self.queued = self.change(job, state=JobState.OFFERED, fence=job.fence + 1, **reset_counters, **changes)
 
     @contextmanager
     def _invalidating_paths(self) -> Iterator[None]:

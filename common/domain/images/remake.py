@@ -426,7 +426,7 @@ def _add_job(edit: ImageEdit, template: Job, job_id: UUID, asked_by: AskedBy) ->
     """Adds a completed job with the steps of `template` and a copy of its picture, as if one attempt had made it."""
     picture = _copy_picture(edit, cast(Result, template.rendition.result), f"{job_id}/1")
     rendition = replace(template.rendition, id=job_id, asked_by=asked_by, result=picture, attempts=1, version=1)
-    edit.jobs[job_id] = replace(new_job(edit.upload, rendition, template.priority, edit.now), fence=1)
+    edit.jobs[job_id] = replace(new_job(edit.upload, rendition, template.priority, edit.now), state=None, fence=1)
     edit.change_upload()  # raises the image's version
 
 

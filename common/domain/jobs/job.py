@@ -10,7 +10,7 @@ import random
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
-from enum import Enum, auto
+from enum import StrEnum
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -54,26 +54,15 @@ class AttemptError:
     at: datetime
 
 
-class JobState(Enum):
-    """Where a job is in its life.
+class JobState(StrEnum):
+    """Where a job is until it ends. Clients see the coarser ImageStatus. docs/architecture.md has the diagram."""
 
-    Clients see the coarser ImageStatus. docs/architecture.md has the diagram.
-
-    A job's place in the scheduler's order and its quarantine aren't states: they decide when and how a worker runs it.
-    """
-
-    NEW = auto()  # stored, but the broker hasn't confirmed its message
-    QUEUED = auto()  # has a message, and waits for a worker
-    RUNNING = auto()  # claimed by a worker, under a lease
-    DELAYED = auto()  # gets a message when its next attempt is due
-    COMPLETED = auto()
-    FAILING = auto()  # has failed, but the broker hasn't confirmed the message that reports the failure
-    FAILED = auto()
-
-    @property
-    def has_outcome(self) -> bool:
-        """Whether the job has completed or failed, and isn't being remade."""
-        return self in (JobState.COMPLETED, JobState.FAILING, JobState.FAILED)
+    NEW = "new"  # the broker hasn't confirmed its first message
+    QUEUED = "queued"  # has a message, so the dispatcher leaves it alone
+    OFFERED = "offered"  # may be claimed, but gets a message when it is due: none is confirmed, or it is quarantined
+    RUNNING = "running"  # a worker has it until it is due
+    DELAYED = "delayed"  # pauses until it is due
+    FAILING = "failing"  # has failed, but the broker hasn't confirmed its dead letter
 
 
 class Account(NamedTuple):
@@ -106,6 +95,7 @@ class Job:
     Attributes:
         upload: The file that the rendition is made from. Its labels, names and keys are only reliable if the job
             `shows_whole_image`.
+        state: None once the job has ended. Its rendition says how.
         has_others: The image has other jobs too.
         has_stale_upload: The image changed while a statement waited for this job, so `upload` is out of date.
         fence: Grows with each claim. A worker's writes carry the fence of its claim, so they fail once another worker
@@ -116,14 +106,13 @@ class Job:
         cause_code, tried_by: The `Cause` of `last_error`.
         is_retried: An operator or the owner has retried the failed job, and it hasn't failed since.
         repair_asked_at: When a request last started a remake because the result was lost.
-        has_message: The job was sent to the queue since its last claim. Read `state` instead.
-        is_finished: The job is never due again. Read `state` instead.
     """
 
     rendition: Rendition
     upload: Upload
     priority: Priority
     created_at: datetime
+    state: JobState | None = field(default=JobState.NEW, compare=False)
     has_others: bool = False
     has_stale_upload: bool = field(default=False, compare=False)
     fence: int = 0
@@ -135,8 +124,6 @@ class Job:
     tried_by: str = ""
     is_retried: bool = False
     repair_asked_at: datetime | None = None
-    has_message: bool = field(default=False, compare=False)
-    is_finished: bool = field(default=False, compare=False)
 
     def changed(self, **changes: Any) -> "Job":
         """Returns a copy with other values in its own fields, or in its rendition's."""
@@ -156,20 +143,9 @@ class Job:
         return self.rendition.owner
 
     @property
-    def state(self) -> JobState:
-        remake = self.rendition.remake
-        status = remake.status if remake else self.rendition.status
-        match status:
-            case ImageStatus.UPLOADED:
-                return JobState.NEW
-            case ImageStatus.QUEUED:
-                return JobState.QUEUED if self.has_message else JobState.DELAYED
-            case ImageStatus.PROCESSING:
-                return JobState.RUNNING
-            case ImageStatus.COMPLETED:
-                return JobState.COMPLETED
-            case ImageStatus.FAILED:
-                return JobState.FAILED if self.is_finished else JobState.FAILING
+    def has_outcome(self) -> bool:
+        """Whether the job has completed or failed, so that no worker will claim it."""
+        return self.state in (None, JobState.FAILING)
 
     @property
     def request_id(self) -> str:

@@ -21,7 +21,7 @@ OF_RENDITION = (
     *("completed_at", "remake", "remake_failure", "remade_at"),
 )
 OF_JOB = (
-    *("state", "queue", "account", "work", "fence", "outages", "crashes", "is_retried"),
+    *("queue", "account", "work", "fence", "outages", "crashes", "is_retried"),
     *("first_error", "last_error", "cause_code", "tried_by"),
 )
 
@@ -92,7 +92,9 @@ def job(found):
         return None
     if not is_visible(found):
         return {"id": str(found.id)}
-    return rendition(found.rendition) | _parts(found, OF_JOB) | {"file": found.upload.sha256}
+    # Whether the broker has confirmed a message makes no difference to users.
+    state = "queued" if found.state == "offered" else plain(found.state or found.rendition.status)
+    return rendition(found.rendition) | _parts(found, OF_JOB) | {"state": state, "file": found.upload.sha256}
 
 
 def jobs(found):

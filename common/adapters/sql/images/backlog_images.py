@@ -12,8 +12,9 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.images.paging import Paging, written_out
 from common.adapters.sql.images.tables import PARTLY_ENDED, RENDITIONS
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey, unindexed
-from common.adapters.sql.jobs.states import HAS_JOB, State
+from common.adapters.sql.jobs.states import HAS_JOB
 from common.domain.images.rendition import ImageStatus
+from common.domain.jobs.job import JobState
 
 BACKLOG_STATUSES = (ImageStatus.QUEUED, ImageStatus.PROCESSING)
 
@@ -52,7 +53,7 @@ def _next_ids(table: FromClause, paging: Paging) -> Select[Any]:
 
 async def _running_ids(connection: AsyncConnection, paging: Paging) -> list[UUID]:
     """Reads all running jobs, which are only as many as the workers can hold. Returns their images past `before`."""
-    is_running = _R.state == LeadingKey(literal_column(f"'{State.RUNNING}'"))
+    is_running = _R.state == LeadingKey(literal_column(f"'{JobState.RUNNING}'"))
     jobs = select(_R.image_id).select_from(InIndexOrder(RENDITIONS)).where(HAS_JOB, is_running)
     if paging.owner is not None:
         jobs = jobs.where(unindexed(_R.owner == _OF_OWNER))

@@ -10,7 +10,7 @@ from common.adapters.sql.columns import Row
 from common.adapters.sql.images.joins import image_half
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.scheduler import PRIORITIES, URGENCIES, account_name, account_named
-from common.adapters.sql.jobs.states import STATUSES, State
+from common.adapters.sql.jobs.states import STATUSES
 from common.domain.images.image import UPLOAD_FIELDS, Image, OriginCopy, Priority, Upload
 from common.domain.images.key_state import key_fields, key_state_of
 from common.domain.images.label_checks import compact
@@ -26,7 +26,7 @@ from common.domain.images.rendition import (
     Rendition,
     Result,
 )
-from common.domain.jobs.job import AttemptError, Job
+from common.domain.jobs.job import AttemptError, Job, JobState
 
 # The fields whose columns have the same name and need no conversion.
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name in IMAGES.c and name not in ("names", "tags", "frames")]
@@ -145,7 +145,7 @@ def new_rendition_row(job: Job, *, by_source: bool = False) -> dict[str, Any]:
         "is_check": job.is_check,
         "by_source": by_source,
         "reserved_bytes": rendition.expected_bytes,
-        "state": State.NEW,
+        "state": JobState.NEW,
         "image_version": job.upload.own_version,
         **scheduling_columns(job),
     }
@@ -211,9 +211,8 @@ def _to_job(row: Row, upload: Upload, *, has_others: bool) -> Job:
         rendition=to_rendition(row, upload.filename),
         upload=upload,
         priority=Priority(row["priority"]),
+        state=row["state"] and JobState(row["state"]),
         has_others=has_others,
-        has_message=row["state"] in (State.QUEUED, State.OFFERED),
-        is_finished=row["state"] is None,
         **{name: row[name] for name in _OF_JOB},
         **_error_fields(row),
     )
@@ -238,7 +237,7 @@ def _to_failure(row: Row) -> Failure | None:
 
 
 def _to_delay(row: Row) -> Delay | None:
-    if row["last_error"] is None or row["state"] != State.DELAYED:
+    if row["last_error"] is None or row["state"] != JobState.DELAYED:
         return None
     return Delay(code=_delay_code(row["cause_code"]), reason=row["last_error"], until=row["due_at"])
 

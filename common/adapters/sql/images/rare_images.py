@@ -11,8 +11,9 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
-from common.adapters.sql.jobs.states import HAS_FAILED, State, is_in
+from common.adapters.sql.jobs.states import HAS_FAILED, is_in
 from common.domain.images.rendition import ImageStatus
+from common.domain.jobs.job import JobState
 from common.ports.catalog import ListFilter
 
 # With more candidates than this, the next images usually fill the page sooner.
@@ -27,7 +28,7 @@ _R = RENDITIONS.c
 # Without the order of the partial index, PostgreSQL would count many of them by reading the table from its start.
 # The state stands twice, because PostgreSQL drops a column with a single value from the order.
 _BY_STATUS = {
-    ImageStatus.UPLOADED: select(_R.image_id).where(is_in(State.NEW, State.NEW)).order_by(_R.state),
+    ImageStatus.UPLOADED: select(_R.image_id).where(is_in(JobState.NEW, JobState.NEW)).order_by(_R.state),
     ImageStatus.FAILED: select(_R.image_id).where(HAS_FAILED).order_by(_R.id),
 }
 

@@ -29,12 +29,12 @@ from common.adapters.sql.images.owner_limits import QuotaCheck
 from common.adapters.sql.images.rows import telling_jobs
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, RETIRED_RESULTS, UPLOAD_FIRST
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
-from common.adapters.sql.jobs.states import IS_READY, JOB_ID, NO_ERRORS, NO_JOB, NOT_QUARANTINED, OF_IMAGE, State
+from common.adapters.sql.jobs.states import IS_READY, JOB_ID, NO_ERRORS, NO_JOB, NOT_QUARANTINED, OF_IMAGE
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.ids import uuid7
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.rendition import AskedBy, Priority
-from common.domain.jobs.job import Job
+from common.domain.jobs.job import Job, JobState
 from common.domain.jobs.turn_cost import turn_costs
 from common.ports.rendition_store import DELETION_GRACE
 
@@ -58,7 +58,7 @@ class SqlRemakeStore:
         # The parameters of these set the columns of their names.
         self._changing = db.prepared(changing)
         self._changing_image = db.prepared(update(IMAGES).where(_I.id == OF_IMAGE))
-        offered = {"state": State.OFFERED, "turn": turn, "due_at": db.due(), "queued_at": None}
+        offered = {"state": JobState.OFFERED, "turn": turn, "due_at": db.due(), "queued_at": None}
         self._queueing = db.prepared(changing.values(offered | NO_ERRORS))
         moved_turn = case((IS_READY & NOT_QUARANTINED, new_turn(OF_ACCOUNT, _C.cost, is_postgres=db.is_postgres)))
         self._changing_account = db.prepared(changing.values(turn=moved_turn))

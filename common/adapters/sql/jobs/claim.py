@@ -44,13 +44,13 @@ from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, ONE, by_turn, waiting
 from common.adapters.sql.jobs.states import (
     JOB_ID,
     NOT_QUARANTINED,
-    State,
     crash_columns,
     is_one_of,
     lock_claimable,
     may_be_claimed,
     new_version,
 )
+from common.domain.jobs.job import JobState
 from common.ports.job_store import MAX_BATCH
 
 _C = RENDITIONS.c
@@ -170,7 +170,7 @@ def _claimed_columns(db: Database) -> dict[str, Any]:
     return {
         **new_version(db),
         **crash_columns(db),
-        "state": State.RUNNING,
+        "state": JobState.RUNNING,
         "turn": None,
         "fence": _C.fence + 1,
         "attempts": _C.attempts + 1,

@@ -23,7 +23,6 @@ from common.adapters.sql.jobs.states import (
     NEEDS_DISPATCH,
     NOT_QUARANTINED,
     OF_IMAGE,
-    State,
     crash_columns,
     delayed_columns,
     fenced,
@@ -35,7 +34,7 @@ from common.adapters.sql.jobs.states import (
     queued_columns,
 )
 from common.domain.images.rendition import AskedBy, DelayCode
-from common.domain.jobs.job import Job
+from common.domain.jobs.job import Job, JobState
 
 _C = RENDITIONS.c
 _IN_ORDER = InIndexOrder(RENDITIONS)
@@ -76,7 +75,7 @@ class SqlDispatchStore:
 
     async def take_waiting(self, waited: timedelta, due_in: timedelta, limit: int) -> list[Job]:
         first = scheduler.waiting(_C.id).order_by(_C.turn, _C.id).limit(limit)
-        is_late = is_in(State.QUEUED) & (_C.queued_at <= self._db.after(-waited))
+        is_late = is_in(JobState.QUEUED) & (_C.queued_at <= self._db.after(-waited))
         return await self._change(first, is_late, **queued_columns(self._db, self._db.after(due_in)))
 
     async def make_stranded_due(self, limit: int) -> None:
@@ -84,7 +83,7 @@ class SqlDispatchStore:
         other = RENDITIONS.alias("other")
         with_turn = select(other.c.id).where(other.c.image_id == _C.image_id, unindexed(other.c.turn.is_not(None)))
         none_waits = with_turn.correlate(RENDITIONS).limit(1).scalar_subquery().is_(None)
-        is_stranded = is_in(State.QUEUED) & (_C.due_at <= now) & none_waits
+        is_stranded = is_in(JobState.QUEUED) & (_C.due_at <= now) & none_waits
 
         jobs = select(_C.id).where(HAS_ACCOUNT).order_by(_C.owner, _C.due_at, _C.id).correlate(None)
         oldest = jobs.with_only_columns(_C.owner, _C.due_at <= now).limit(1)
@@ -97,7 +96,7 @@ class SqlDispatchStore:
 
     async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
         is_far_off = _C.due_at > self._db.after(longer_than)
-        waits_after_outage = is_in(State.DELAYED) & MET_OUTAGE & _C.outages.between(1, _C.attempts)
+        waits_after_outage = is_in(JobState.DELAYED) & MET_OUTAGE & _C.outages.between(1, _C.attempts)
         paused = select(_C.id).select_from(_IN_ORDER).where(NEEDS_DISPATCH, is_far_off, unindexed(waits_after_outage))
         ended = await self._change(
             paused.order_by(_C.due_at).limit(limit),
@@ -127,9 +126,9 @@ class SqlDispatchStore:
         return await change_jobs(self._db, update(RENDITIONS).where(is_one_of(self._db, chosen)).values(values))
 
     async def make_all_due(self) -> int:
-        is_offered = is_in(State.OFFERED)
+        is_offered = is_in(JobState.OFFERED)
         making_due = update(RENDITIONS).values(
-            state=case((is_offered, State.DELAYED), else_=_C.state),
+            state=case((is_offered, JobState.DELAYED), else_=_C.state),
             turn=case((is_offered, None), else_=_C.turn),
             queued_at=None,
             due_at=self._db.current_time(),
@@ -156,7 +155,7 @@ class SqlDispatchStore:
     def _marking_others(self) -> PreparedStatement:
         waiting = lock_claimable(self._db)
         # A worker may have claimed the job meanwhile. Then its message leads to nothing.
-        has_message = waiting.c.state.in_([State.QUEUED.value, State.OFFERED.value])
+        has_message = waiting.c.state.in_([JobState.QUEUED.value, JobState.OFFERED.value])
         is_unclaimed = select(waiting.c.id).where(waiting.c.id == JOB_ID, has_message).exists()
         others = is_one_of(self._db, select(waiting.c.id)) & (_C.id != JOB_ID) & unindexed(~IS_RUNNING)
         of_the_group = (_C.asked_by == AskedBy.LINK) == bindparam("is_linked", type_=Boolean)
@@ -184,7 +183,7 @@ class SqlDispatchStore:
         taking = update(RENDITIONS).values(
             **new_version_where(self._db, IS_RUNNING),
             **crash_columns(self._db),
-            state=case((is_in(State.RUNNING, State.DELAYED), State.OFFERED), else_=_C.state),
+            state=case((is_in(JobState.RUNNING, JobState.DELAYED), JobState.OFFERED), else_=_C.state),
             due_at=self._db.due(),
         )
         return JobChange(self._db, taking.where(is_one_of(self._db, select(due.c.id))))

@@ -14,14 +14,14 @@ from common.adapters.sql.images.joins import select_jobs
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey, unindexed
-from common.adapters.sql.jobs.states import HAS_ACCOUNT, HAS_FAILED, HAS_JOB, NEEDS_DISPATCH, State, listed_state
-from common.domain.jobs.job import Job
+from common.adapters.sql.jobs.states import HAS_ACCOUNT, HAS_FAILED, HAS_JOB, NEEDS_DISPATCH, listed_state
+from common.domain.jobs.job import Job, JobState
 from common.domain.jobs.report import ListedState
 from common.ports.report_store import JobPosition
 
 _C = RENDITIONS.c
 # A job whose lease or pause has ended waits too.
-_MAY_WAIT = (State.NEW, State.QUEUED, State.OFFERED, State.RUNNING, State.DELAYED)
+_MAY_WAIT = (JobState.NEW, JobState.QUEUED, JobState.OFFERED, JobState.RUNNING, JobState.DELAYED)
 
 
 async def list_jobs(
@@ -45,7 +45,7 @@ def _ranges(db: Database, state: ListedState, owner: str | None, start: JobPosit
         case ListedState.FAILED:
             return [_failed(start)]
         case ListedState.RUNNING:
-            return [_by_id(State.RUNNING, start)]
+            return [_by_id(JobState.RUNNING, start)]
         case ListedState.DELAYED:
             later = _by_time(start).where(_C.due_at > db.current_time())
             return [later.where(_C.owner == owner) if owner else later]
@@ -72,7 +72,7 @@ def _of_owner(owner: str, start: JobPosition | None) -> Select[Any]:
     return rows.where(_C.id >= start.id) if start else rows
 
 
-def _by_id(state: State, start: JobPosition | None) -> Select[Any]:
+def _by_id(state: JobState, start: JobPosition | None) -> Select[Any]:
     """Returns a range of `jobs_state`. With `=` for the state, PostgreSQL might walk the primary key."""
     has_begun = tuple_(_C.state, _C.id) >= (state.value, start.id) if start else _C.state >= state.value
     rows = select(RENDITIONS, null().label("position")).where(HAS_JOB, has_begun, _C.state <= state.value)

@@ -16,8 +16,9 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import unindexed
-from common.adapters.sql.jobs.states import State, is_in, is_one_of, queued_columns
+from common.adapters.sql.jobs.states import is_in, is_one_of, queued_columns
 from common.domain.images.rendition import AskedBy
+from common.domain.jobs.job import JobState
 from common.errors import Unavailable
 
 _C = RENDITIONS.c
@@ -78,7 +79,7 @@ class PublishedBatch:
         else:
             ids = bindparam("of_images", type_=_C.id.type, expanding=True)
             of_images = _C.image_id.in_(ids)
-        is_new = unindexed(is_in(State.NEW)) & (_C.asked_by == AskedBy.UPLOAD)
+        is_new = unindexed(is_in(JobState.NEW)) & (_C.asked_by == AskedBy.UPLOAD)
         # A locked row is usually being claimed. If not, the dispatcher finds it.
         new = select(_C.id).where(of_images, is_new).with_for_update(skip_locked=True).cte("new")
         queued = queued_columns(self._db, self._db.due())

@@ -12,8 +12,9 @@ from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TAGS
 from common.adapters.sql.images.tags import stored_variants
 from common.adapters.sql.index_order import unindexed
-from common.adapters.sql.jobs.states import HAS_FAILED, State, is_cancellable, is_in, is_pausing
+from common.adapters.sql.jobs.states import HAS_FAILED, is_cancellable, is_in, is_pausing
 from common.domain.images.rendition import FailureCode
+from common.domain.jobs.job import JobState
 from common.domain.jobs.job_selection import JobSelection
 
 # A page looks at this many jobs of each state at most, however few of them match.
@@ -22,10 +23,10 @@ MAX_READ = 20_000
 _C = RENDITIONS.c
 # The ranges of `jobs_state` to read, in the order in which jobs pass them, so that none is missed while it moves on.
 # None stands for `renditions_failed`.
-_STATES: dict[str, list[State | None]] = {
+_STATES: dict[str, list[JobState | None]] = {
     "failed": [None],
-    "delayed": [State.DELAYED],
-    "cancellable": [State.NEW, State.RUNNING, State.DELAYED, State.OFFERED, State.QUEUED],
+    "delayed": [JobState.DELAYED],
+    "cancellable": [JobState.NEW, JobState.RUNNING, JobState.DELAYED, JobState.OFFERED, JobState.QUEUED],
 }
 
 
@@ -46,7 +47,7 @@ async def select_ids(
     return ids[:limit], ids[limit - 1] if len(ids) > limit else end
 
 
-def _newest_first(state: State | None, before: UUID | None) -> Select[Any]:
+def _newest_first(state: JobState | None, before: UUID | None) -> Select[Any]:
     ids = select(_C.id).where(_C.id < before) if before else select(_C.id)
     if state is None:
         return ids.where(HAS_FAILED).order_by(_C.id.desc())
@@ -54,7 +55,7 @@ def _newest_first(state: State | None, before: UUID | None) -> Select[Any]:
     return ids.where(is_in(state, state)).order_by(_C.state.desc(), _C.id.desc())
 
 
-def _is_from(db: Database, state: State | None, end: UUID) -> ColumnElement[bool]:
+def _is_from(db: Database, state: JobState | None, end: UUID) -> ColumnElement[bool]:
     # PostgreSQL takes a range of ids to be short, and would read it from the primary key.
     return tuple_(_C.state, _C.id) >= (state.value, end) if state and db.is_postgres else _C.id >= end
 

@@ -1,4 +1,4 @@
-"""The states of a job, and the conditions and column values that move it between them.
+"""The conditions and column values that move a job between its states.
 
 A rendition has a job while its `state` is set, and an `outcome` once it has completed or failed. With both, it is being
 remade, or its dead letter is still to be sent. docs/architecture.md has the state diagram.
@@ -34,28 +34,16 @@ from common.adapters.sql.images.tables import IMAGES, IS_COPY, IS_FIRST, IS_LIST
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.scheduler import URGENCY_IN_TRASH, USUAL_ACCOUNT, USUAL_URGENCY
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, ImageStatus
-from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
-
-
-class State(StrEnum):
-    """The values of the column `state`."""
-
-    NEW = "new"  # the broker hasn't confirmed its first message
-    QUEUED = "queued"  # has a message, so the dispatcher leaves it alone
-    OFFERED = "offered"  # may be claimed, but gets a message when it is due: none is confirmed, or it is quarantined
-    RUNNING = "running"  # a worker has it until it is due
-    DELAYED = "delayed"  # pauses until it is due
-    FAILING = "failing"  # its dead letter isn't confirmed
-
+from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED, JobState
 
 # What clients see of each state.
 STATUSES = {
-    State.NEW: ImageStatus.UPLOADED,
-    State.QUEUED: ImageStatus.QUEUED,
-    State.OFFERED: ImageStatus.QUEUED,
-    State.RUNNING: ImageStatus.PROCESSING,
-    State.DELAYED: ImageStatus.QUEUED,
-    State.FAILING: ImageStatus.FAILED,
+    JobState.NEW: ImageStatus.UPLOADED,
+    JobState.QUEUED: ImageStatus.QUEUED,
+    JobState.OFFERED: ImageStatus.QUEUED,
+    JobState.RUNNING: ImageStatus.PROCESSING,
+    JobState.DELAYED: ImageStatus.QUEUED,
+    JobState.FAILING: ImageStatus.FAILED,
 }
 
 _C = RENDITIONS.c
@@ -71,19 +59,19 @@ def _quoted(value: StrEnum) -> ColumnElement[str]:
     return literal_column(f"'{value}'", Text)
 
 
-def is_in(*states: State) -> ColumnElement[bool]:
+def is_in(*states: JobState) -> ColumnElement[bool]:
     return _C.state.in_([_quoted(state) for state in states])
 
 
 # The conditions of the partial indexes, which a query must repeat to use one.
 HAS_JOB = _C.state.is_not(None)  # jobs_state
 HAS_ACCOUNT = _C.account.is_not(None)  # jobs_owner and jobs_owner_due. The same rows, but only this leads there.
-NEEDS_DISPATCH = _C.state != _quoted(State.QUEUED)  # jobs_dispatch and jobs_owner_dispatch
+NEEDS_DISPATCH = _C.state != _quoted(JobState.QUEUED)  # jobs_dispatch and jobs_owner_dispatch
 HAS_FAILED = _C.failure_code.is_not(None)  # renditions_failed
 
-NEEDS_WORKER = _C.state != _quoted(State.FAILING)
-IS_READY = is_in(State.NEW, State.QUEUED, State.OFFERED)
-IS_RUNNING = is_in(State.RUNNING)
+NEEDS_WORKER = _C.state != _quoted(JobState.FAILING)
+IS_READY = is_in(JobState.NEW, JobState.QUEUED, JobState.OFFERED)
+IS_RUNNING = is_in(JobState.RUNNING)
 NOT_QUARANTINED = _C.crashes < literal_column(str(CRASHES_BEFORE_QUARANTINE))
 MET_OUTAGE = _C.cause_code == DelayCode.OUTAGE
 
@@ -113,13 +101,13 @@ def may_be_claimed(db: Database) -> ColumnElement[bool]:
 
 
 def is_pausing(db: Database) -> ColumnElement[bool]:
-    return is_in(State.DELAYED) & (_C.due_at > db.current_time())
+    return is_in(JobState.DELAYED) & (_C.due_at > db.current_time())
 
 
 def is_cancellable(db: Database) -> ColumnElement[bool]:
     is_of_copy = _C.by_source | (IS_FIRST & of_image(IS_COPY))
     is_owners = (_C.asked_by == AskedBy.NAME) | ((_C.asked_by == AskedBy.UPLOAD) & ~is_of_copy)
-    has_no_worker = is_in(State.DELAYED) | may_be_claimed(db)
+    has_no_worker = is_in(JobState.DELAYED) | may_be_claimed(db)
     return is_owners & _C.outcome.is_(None) & has_no_worker
 
 
@@ -168,15 +156,15 @@ def queued_columns(db: Database, due_at: ColumnElement[datetime]) -> dict[str, A
     """Returns the column values of a job whose message has just been sent, and is stale from `due_at` on."""
     message_is_enough = NOT_QUARANTINED & (db.current_time() < due_at)
     return {
-        **new_version_where(db, is_in(State.NEW)),
-        "state": case((message_is_enough, _quoted(State.QUEUED)), else_=_quoted(State.OFFERED)),
+        **new_version_where(db, is_in(JobState.NEW)),
+        "state": case((message_is_enough, _quoted(JobState.QUEUED)), else_=_quoted(JobState.OFFERED)),
         "queued_at": db.current_time(),
         "due_at": due_at,
     }
 
 
 def delayed_columns(due_at: ColumnElement[datetime]) -> dict[str, Any]:
-    return {"state": State.DELAYED, "turn": None, "queued_at": None, "due_at": due_at}
+    return {"state": JobState.DELAYED, "turn": None, "queued_at": None, "due_at": due_at}
 
 
 def completing(db: Database) -> Update:
@@ -197,7 +185,7 @@ def completed_columns(db: Database) -> dict[str, Any]:
 
 def failing(db: Database, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None) -> Update:
     columns = failed_columns(db, failure)
-    columns |= {"state": State.FAILING, "turn": None, "queued_at": None, "due_at": db.after(due_in)}
+    columns |= {"state": JobState.FAILING, "turn": None, "queued_at": None, "due_at": db.after(due_in)}
     if error is not None:
         columns |= error_where(db, true(), Cause(DelayCode.ATTEMPT_FAILED, error))
     return fenced(job_id, fence).where(_C.outcome.is_(None)).values(columns)

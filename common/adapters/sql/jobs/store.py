@@ -38,7 +38,6 @@ from common.adapters.sql.jobs.retry import retry_failed
 from common.adapters.sql.jobs.states import (
     IS_RUNNING,
     NO_JOB,
-    State,
     completing,
     delayed_columns,
     error_where,
@@ -49,7 +48,7 @@ from common.adapters.sql.jobs.states import (
     new_version_where,
 )
 from common.domain.images.rendition import Cause, Failure, Result
-from common.domain.jobs.job import Account, Job
+from common.domain.jobs.job import Account, Job, JobState
 from common.errors import Unavailable
 from common.ports.job_store import Completion, EndedJob
 
@@ -160,7 +159,7 @@ class SqlJobStore:
     async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: Cause, *, outage: bool) -> Job | None:
         return await self._update(
             fenced(job_id, fence).values(
-                **new_version_where(self._db, is_in(State.NEW, State.RUNNING)),
+                **new_version_where(self._db, is_in(JobState.NEW, JobState.RUNNING)),
                 **delayed_columns(self._db.after(due_in)),
                 **error_where(self._db, true(), error),
                 # If the worker was presumed dead, this attempt has been counted already.
@@ -170,7 +169,7 @@ class SqlJobStore:
         )
 
     async def finish(self, job_id: UUID, fence: int) -> None:
-        finishing = update(RENDITIONS).where(_C.id == job_id, _C.fence == fence, unindexed(is_in(State.FAILING)))
+        finishing = update(RENDITIONS).where(_C.id == job_id, _C.fence == fence, unindexed(is_in(JobState.FAILING)))
         await self._db.execute(finishing.values(NO_JOB))
 
     async def cancel(self, *job_ids: UUID) -> list[Job]:
