@@ -48,7 +48,7 @@ async def check_objects(ports: Ports) -> ObjectSample:
     sample: dict[UUID, Entry] = {}
     for place, after in enumerate(_ids_spread_since(oldest[0].id)):
         rows = oldest if place == 0 else await ports.upkeep.scan(after, ROWS_PER_PLACE)
-        uploads = [row for row in rows if row.is_image and row.has_outcome and not row.upload.is_copy]
+        uploads = [row for row in rows if row.is_image and row.has_outcome and not row.original.is_copy]
         first_and_last = uploads[: IMAGES_PER_PLACE - 1] + uploads[-1:]
         sample |= {row.id: row for row in first_and_last}
 

@@ -13,7 +13,7 @@ from typing import TypeVar
 import structlog
 from prometheus_client import Counter, Gauge, Histogram
 
-from common.domain.images.image import Priority, Upload
+from common.domain.images.image import Original, Priority
 from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.jobs.job import Job
 from common.observability import tracing
@@ -292,10 +292,10 @@ def current_request_id() -> str | None:
     return structlog.contextvars.get_contextvars().get("request_id")
 
 
-def about(subject: Job | Upload) -> AbstractContextManager[None]:
+def about(subject: Job | Original) -> AbstractContextManager[None]:
     """Adds the image's id, and that of the request that uploaded it, to every log line inside the `with` block."""
-    upload = subject.upload if isinstance(subject, Job) else subject
-    return structlog.contextvars.bound_contextvars(request_id=upload.request_id, image_id=str(upload.id))
+    original = subject.original if isinstance(subject, Job) else subject
+    return structlog.contextvars.bound_contextvars(request_id=original.request_id, image_id=str(original.id))
 
 
 _STAGE_SECONDS = {name: PROCESS_SECONDS.labels(name) for name in ("fetch", "render", "put", "complete")}

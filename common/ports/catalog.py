@@ -97,7 +97,7 @@ class Catalog(Protocol):
     async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
         """Returns these images' jobs at one moment, also those of links, in any order.
 
-        Each has its whole upload. Give it a few hundred ids at most.
+        Each has its `upload`. Give it a few hundred ids at most.
         """
 
     async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:

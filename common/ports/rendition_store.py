@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
-from common.domain.images.image import Upload
+from common.domain.images.image import Original
 from common.domain.images.rendition import Rendition
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Standing
@@ -44,7 +44,7 @@ class RenditionStore(Protocol):
         """
 
     async def retry_renditions(
-        self, upload: Upload, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
+        self, upload: Original, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
     ) -> list[Job]:
         """Queues those of the upload's jobs in `expected_bytes` that `may_be_retried`, and returns them.
 

@@ -5,7 +5,7 @@ from uuid import UUID
 
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy
-from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job import Job
 from common.errors import Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, LOST_NOTIFICATIONS, log
 from common.ports import Ports
@@ -68,7 +68,7 @@ async def notify(ports: Ports, image_id: UUID) -> None:
 
 async def _update_cache(ports: Ports, job: Job) -> Image | None:
     try:
-        seen = image_of([job]) if job.shows_whole_image else await ports.images.get(job.image_id)
+        seen = job.image or await ports.images.get(job.image_id)
         if seen is not None:
             await ports.cache.put(seen)
     except Unavailable as error:

@@ -10,7 +10,7 @@ from pathlib import Path
 from uuid import UUID, uuid4
 from weakref import WeakValueDictionary
 
-from common.domain.images.image import RawObject, Upload
+from common.domain.images.image import Original, RawObject, Upload
 from common.domain.images.rendition import FailureCode, Rendition
 from common.domain.processings.processing import parse
 from common.errors import DISK_FULL, Archived, BlobNotFound, Full, PictureRefused, RenderInterrupted, Unreadable
@@ -79,7 +79,7 @@ async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path |
     return content
 
 
-async def matches_checksum(ports: Ports, upload: Upload) -> bool:
+async def matches_checksum(ports: Ports, upload: Original) -> bool:
     """Reads the whole original from the store.
 
     Returns False if it is missing or has other bytes. Raises as `read_object` does.

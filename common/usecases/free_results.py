@@ -6,7 +6,7 @@ from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_freed
-from common.domain.images.image import Upload
+from common.domain.images.image import Original
 from common.domain.images.remake import KEEP_RETIRED_FOR
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import parse
@@ -21,7 +21,7 @@ BATCH = 200
 
 
 async def can_be_made_again(
-    ports: Ports, upload: Upload, old: Rendition, successor: str | None, today: RenderLimits, *, has_face_models: bool
+    ports: Ports, upload: Original, old: Rendition, successor: str | None, today: RenderLimits, *, has_face_models: bool
 ) -> bool:
     """Whether the domain allows freeing the picture, and its watermarks are whole.
 

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Sequence
 from uuid import UUID
 
 from common.domain.images.rendition import AskedBy
-from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job import Job
 from common.domain.jobs.job_selection import JobSelection
 from common.errors import InvalidParameter, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, about, log
@@ -69,9 +69,9 @@ async def retry_jobs(ports: Ports, job_ids: Sequence[UUID]) -> AsyncIterator[Job
 
 async def update_cache(ports: Ports, jobs: list[Job]) -> None:
     """Updates the cache as `announce` does for each job, with a fixed number of round trips."""
-    jobs = [job for job in jobs if job.rendition.asked_by is not AskedBy.LINK]
-    images = [image_of([job]) for job in jobs if job.shows_whole_image]
-    if unread := list({job.image_id for job in jobs if not job.shows_whole_image}):
+    known = {job.image_id: job.image for job in jobs if job.rendition.asked_by is not AskedBy.LINK}
+    images = [image for image in known.values() if image]
+    if unread := [image_id for image_id, image in known.items() if image is None]:
         try:
             images += await ports.catalog.images_by_id(unread)
         except Unavailable:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from common.domain.ids import uuid7
-from common.domain.images.image import Priority, Upload
+from common.domain.images.image import Original, Priority, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.images.room import RoomRequest, make_room, pictures_to_free
 from common.domain.jobs.job import Job, new_job
@@ -101,7 +101,7 @@ def _advice_on_largest(steps: Processing, original: Animation) -> str:
     return f" The largest that can be made is {width} × {height}{fewer_frames}."
 
 
-def largest_within_limits(steps: Processing, upload: Upload, policy: RenditionPolicy) -> Processing:
+def largest_within_limits(steps: Processing, upload: Original, policy: RenditionPolicy) -> Processing:
     """Returns the steps, or if they exceed the limits, the steps for the largest result that doesn't."""
     size = upload.width, upload.height
     kind = Format(upload.content_type)
@@ -111,20 +111,20 @@ def largest_within_limits(steps: Processing, upload: Upload, policy: RenditionPo
     return largest_animation(steps, original)
 
 
-def shrink_unless_exact(steps: Processing, upload: Upload, policy: RenditionPolicy) -> Processing:
+def shrink_unless_exact(steps: Processing, upload: Original, policy: RenditionPolicy) -> Processing:
     """Does what `largest_within_limits` does, but leaves steps alone that name an exact size."""
     return steps if names_exact_size(steps) else largest_within_limits(steps, upload, policy)
 
 
 def expected_bytes_of(
-    upload: Upload, steps: Processing, policy: RenditionPolicy, marks: MarkSizes | None = None
+    upload: Original, steps: Processing, policy: RenditionPolicy, marks: MarkSizes | None = None
 ) -> int:
     """Does what `expected_bytes` does, for an image."""
     size = upload.width, upload.height
     return expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy, marks, pages=upload.pages)
 
 
-async def check_with_marks(ports: Ports, upload: Upload, steps: Processing, policy: RenditionPolicy) -> None:
+async def check_with_marks(ports: Ports, upload: Original, steps: Processing, policy: RenditionPolicy) -> None:
     """Checks that the processing can be done with its watermarks.
 
     Raises InvalidProcessing if the upload's owner lacks one of the marks, or if the processing takes too long with
@@ -191,7 +191,7 @@ async def add_rendition(
     async with slot or nullcontext():
         if Watermark.name in processing:
             if before is None or before.result is None:
-                await check_with_marks(ports, requested.upload, parse(processing), policy)
+                await check_with_marks(ports, requested.original, parse(processing), policy)
             await keep_marks(ports, requested.owner, [parse(processing)])
         job = await _store_job(ports, requested, name, policy)
     if job is None:
@@ -207,7 +207,7 @@ async def add_rendition(
         await publish(ports, job, policy.stale_after)
     if name is not None:
         # The job doesn't know the new name, so the image has to be read again.
-        await announce(ports, replace(job, has_others=True))
+        await announce(ports, replace(job, upload=None))
     return job.rendition
 
 
@@ -236,5 +236,5 @@ async def _room_request(ports: Ports, requested: Job, name: str | None, policy: 
         has_intact_files=True,
     )
     await ports.remakes.edit(requested.image_id, partial(pictures_to_free, request=request))
-    are_whole = await matches_checksum(ports, requested.upload) and await has_whole_marks(ports, requested.rendition)
+    are_whole = await matches_checksum(ports, requested.original) and await has_whole_marks(ports, requested.rendition)
     return replace(request, has_intact_files=are_whole)

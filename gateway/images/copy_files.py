@@ -16,7 +16,7 @@ from uuid import UUID
 
 from common.domain.images import key_moves
 from common.domain.images.change import Change
-from common.domain.images.image import Image, RawObject, Upload
+from common.domain.images.image import Image, Original, RawObject, Upload
 from common.domain.images.key_state import Awaits
 from common.domain.sources.source import DIGEST_MARK, SourcePath
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
@@ -185,7 +185,7 @@ async def keep_original(ports: Ports, upload: Upload) -> None:
             raise FileLost from None
 
 
-async def is_stored(ports: Ports, upload: Upload) -> bool:
+async def is_stored(ports: Ports, upload: Original) -> bool:
     """Returns whether the store has the image's file in its full length.
 
     Waits if this process is still storing it.

@@ -30,10 +30,12 @@ async def retry_picture(ports: Ports, job_id: UUID, policy: RenditionPolicy) -> 
         return None
     with suppress(InvalidProcessing, QuotaExceeded, Unreadable, Archived):
         steps = parse(job.rendition.processing)
-        expected_bytes = {job.id: expected_bytes_of(job.upload, steps, policy)}
-        if all([await is_stored(ports, each) for each in (job.upload, *await check_marks(ports, job.owner, [steps]))]):
+        expected_bytes = {job.id: expected_bytes_of(job.original, steps, policy)}
+        if all(
+            [await is_stored(ports, each) for each in (job.original, *await check_marks(ports, job.owner, [steps]))]
+        ):
             quota = await ports.quotas.quota_of(job.owner, policy.max_stored_bytes)
-            for queued in await ports.renditions.retry_renditions(job.upload, expected_bytes, now, quota):
+            for queued in await ports.renditions.retry_renditions(job.original, expected_bytes, now, quota):
                 await publish(ports, queued, policy.stale_after)
             # Another gateway may have queued it.
             return await ports.renditions.rendition(job.image_id, job.rendition.processing)

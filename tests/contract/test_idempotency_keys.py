@@ -10,10 +10,10 @@ from datetime import timedelta
 import pytest
 
 from common.domain.images.image import IdempotencyKey, Image
-from common.domain.jobs.job import image_of, jobs_of
+from common.domain.jobs.job import jobs_of
 from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
-from tests.support.builders import image
+from tests.support.builders import image, image_of
 from tests.support.image_stores import HOUR, PAST, RESULT, age_keys
 from tests.support.stores import AllStores
 

@@ -12,9 +12,10 @@ from common.domain.ids import uuid7
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
-from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job import Job
 from common.ports.catalog import ListFilter
 from common.ports.upkeep import DueWork
+from tests.support.builders import image_of
 from tests.support.image_stores import (
     EVERY_STATE,
     FENCED,

@@ -9,8 +9,8 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
-from common.domain.jobs.job import image_of
 from common.ports.catalog import ListFilter
+from tests.support.builders import image_of
 from tests.support.image_stores import EVERY_STATE, HOUR, added
 from tests.support.stores import AllStores
 
@@ -123,7 +123,9 @@ async def test_an_owner_is_matched_exactly(images: AllStores) -> None:
 async def test_uploads_by_id_are_those_of_the_named_images_that_exist(images: AllStores) -> None:
     wanted, deleted, _ = [await added(images) for _ in range(3)]
     await images.mark_deleted(deleted.id, None, HOUR)
-    assert await images.uploads_by_id([wanted.id, deleted.id, uuid7()]) == [(wanted.upload, wanted.created_at)]
+    assert await images.uploads_by_id([wanted.id, deleted.id, uuid7()]) == [
+        ((await images.job(wanted.id)).upload, wanted.created_at)
+    ]
 
 
 async def test_a_page_can_begin_with_the_oldest_image(images: AllStores) -> None:

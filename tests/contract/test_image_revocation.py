@@ -8,9 +8,8 @@ import pytest
 
 from common.domain.images.deletion import Deletion
 from common.domain.images.image import IdempotencyKey, Image
-from common.domain.jobs.job import image_of
 from common.ports.catalog import ListFilter
-from tests.support.builders import image
+from tests.support.builders import image, image_of
 from tests.support.image_stores import HOUR, PAST, Make, claimed, completed, due, due_deletions, in_every_state
 from tests.support.stores import AllStores
 

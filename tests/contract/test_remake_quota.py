@@ -63,7 +63,7 @@ async def test_remakes_at_once_take_only_the_room_that_is_left_and_keep_it_from_
         await account.images.add(builders.image(size_bytes=1), LEASE, None, quota)
     await account.work()
     assert await account.used() == sum(
-        each.upload.size_bytes + each.job.rendition.result.size_bytes for each in await account.images.scan(None, 9)
+        each.original.size_bytes + each.job.rendition.result.size_bytes for each in await account.images.scan(None, 9)
     )
 
 

@@ -9,10 +9,10 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.image import Image, Priority, Usage
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
-from common.domain.jobs.job import Job, image_of, jobs_of
+from common.domain.jobs.job import Job, jobs_of
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.catalog import ListFilter
-from tests.support.builders import cause, image, rendition_of, several
+from tests.support.builders import cause, image, image_of, rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due, due_deletions
 from tests.support.stores import AllStores
 
@@ -44,7 +44,7 @@ async def test_an_upload_is_read_as_it_was_stored(images: AllStores) -> None:
     further = jobs_of(upload)[1]
     assert await images.get(further.id) is None
     found = await images.job(further.id)
-    assert (found.rendition, found.upload.raw_object) == (further.rendition, upload.raw_object)
+    assert (found.rendition, found.original.raw_object) == (further.rendition, upload.raw_object)
     assert await images.rendition(upload.id, "resize:200") == upload.renditions[2]
     assert await images.rendition(upload.id, "resize:800") == upload.renditions[0]
     assert await images.rendition(upload.id, "resize:1") is None
@@ -356,4 +356,4 @@ async def test_only_the_first_job_carries_the_long_labels(images: AllStores) -> 
     [further] = await images.claim_others(first, HOUR)
 
     assert (first.upload.tags, first.upload.metadata, first.upload.focus) == (("a",), {"b": "c"}, focus)
-    assert further.upload == first.upload.for_pictures()
+    assert (further.original, further.upload) == (first.original, None)

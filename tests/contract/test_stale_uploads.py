@@ -146,4 +146,4 @@ async def test_a_job_that_came_after_a_change_needs_no_second_read(images, chang
     job = await claimed(images)
     await change(images, job)
 
-    assert (await complete(images, job)).shows_whole_image
+    assert (await complete(images, job)).image == await images.get(job.id)

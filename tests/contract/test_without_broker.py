@@ -50,7 +50,9 @@ async def working_without_broker(world):
 
 async def completion_of(world, *images):
     async def are_completed():
-        jobs = [row.job for row in await world.images.scan(None, 100) if row.upload.id in {each.id for each in images}]
+        jobs = [
+            row.job for row in await world.images.scan(None, 100) if row.original.id in {each.id for each in images}
+        ]
         return all(job.rendition.status is ImageStatus.COMPLETED and not job.rendition.remake for job in jobs)
 
     await eventually(are_completed, "the jobs to complete")

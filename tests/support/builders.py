@@ -7,7 +7,7 @@ from common.domain.ids import uuid7
 from common.domain.images.image import UPLOAD_FIELDS, Image, Priority, Upload
 from common.domain.images.key_state import holding
 from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode, ImageStatus, Rendition
-from common.domain.jobs.job import RENDITION_FIELDS, AttemptError, Job, image_of
+from common.domain.jobs.job import RENDITION_FIELDS, AttemptError, Job
 
 
 def job(**changes: Any) -> Job:
@@ -36,7 +36,13 @@ def job(**changes: Any) -> Job:
     rendition = Rendition(**{name: values[name] for name in RENDITION_FIELDS if name in values})
     upload = Upload(**{name: values[name] for name in UPLOAD_FIELDS if name in values} | {"id": rendition.image_id})
     own = {name: value for name, value in values.items() if name not in (*RENDITION_FIELDS, *UPLOAD_FIELDS)}
-    return Job(**own, rendition=rendition, upload=upload)
+    return Job(**own, rendition=rendition, original=upload.original, upload=upload)
+
+
+def image_of(jobs: list[Job]) -> Image:
+    """Returns the image of these jobs, which must begin with its first one."""
+    first = jobs[0]
+    return Image.of(first.upload, [each.rendition for each in jobs], first.priority, first.created_at)
 
 
 def image(**changes: Any) -> Image:

@@ -23,7 +23,7 @@ from common.adapters.memory import (
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.images.rendition import Failure, FailureCode, Result
-from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job import Job
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -159,9 +159,9 @@ class World:
         assert image is not None
         return image
 
-    async def _known(self, image: Job | None) -> None:
-        assert image is not None
-        await self.cache.put(image_of([image]))
+    async def _known(self, job: Job | None) -> None:
+        assert job is not None
+        await self.cache.put(job.image or await self.images.get(job.image_id))
 
 
 @asynccontextmanager

@@ -151,11 +151,11 @@ class Promises:
         else:
             assert rendition.result
             assert self.world.blobs.objects[Bucket.PROCESSED, rendition.result.key] == rendered(content)
-            assert self.world.blobs.objects[Bucket.RAW, job.upload.raw_key] == content
+            assert self.world.blobs.objects[Bucket.RAW, job.original.raw_key] == content
 
     async def _check_objects(self) -> None:
         rows = [row.job for row in self.world.images.rows.values()]
-        named = {(Bucket.RAW, image.upload.raw_key) for image in rows}
+        named = {(Bucket.RAW, image.original.raw_key) for image in rows}
         named |= {(Bucket.PROCESSED, image.rendition.result.key) for image in rows if image.rendition.result}
         assert named <= self.world.blobs.objects.keys(), "an object is gone"
 

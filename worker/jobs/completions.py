@@ -87,7 +87,7 @@ class Completions:
 
 def _may_share_statement(job: Job) -> bool:
     """Whether completing the job affects no other rendition or image, and replaces no older result."""
-    return not (job.has_others or job.upload.replaces or job.rendition.remake)
+    return job.upload is not None and not (job.has_others or job.upload.replaces or job.rendition.remake)
 
 
 async def _wait_for_others(batch: _Batch, job: Job) -> None:

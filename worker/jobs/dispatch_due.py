@@ -91,7 +91,7 @@ async def refill_queues(
 
     try:
         for job in await ports.dispatch.take_waiting(min_waited, stale_after, REFILL):
-            with span("dispatch", parent=job.upload.traceparent):
+            with span("dispatch", parent=job.original.traceparent):
                 await send_job(ports, job)
             DISPATCHED.labels("published").inc()
     except Unavailable as error:
@@ -146,7 +146,7 @@ class _BatchDispatcher:
             if self._skips(queue):
                 continue
 
-            with about(job), span("dispatch", parent=job.upload.traceparent):
+            with about(job), span("dispatch", parent=job.original.traceparent):
                 try:
                     await self._dispatch_job(job)
                 except Unavailable as error:

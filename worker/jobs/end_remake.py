@@ -180,7 +180,7 @@ async def _may_free_old_picture(ports: Ports, job: Job, today: RenderLimits) -> 
     has_face_models = parse(job.work).needs_faces
     if _keeps_steps(job):
         return True
-    return await can_be_made_again(ports, job.upload, job.rendition, job.work, today, has_face_models=has_face_models)
+    return await can_be_made_again(ports, job.original, job.rendition, job.work, today, has_face_models=has_face_models)
 
 
 async def _lost_result_with_new_steps(ports: Ports, job: Job) -> Result | None:

@@ -74,7 +74,7 @@ class HeldJobs:
 
         `spare`: 1 for a job of the spare process.
         """
-        size_bytes = sum(each.job.upload.size_bytes for each in self.unrendered) + sum(self._result_sizes)
+        size_bytes = sum(each.job.original.size_bytes for each in self.unrendered) + sum(self._result_sizes)
         return len(self._claims) > self.processes + spare and self._exceeds_limits(len(self._claims), size_bytes)
 
     @contextmanager

@@ -125,5 +125,8 @@ def _logging_about(job: Job, message: JobMessage | None) -> Iterator[None]:
         yield
         return
     image_id = str(job.image_id)
-    with about(job), span("process", "consumer", job.upload.traceparent, image_id=image_id, request_id=job.request_id):
+    with (
+        about(job),
+        span("process", "consumer", job.original.traceparent, image_id=image_id, request_id=job.request_id),
+    ):
         yield

@@ -54,7 +54,7 @@ class SourceFiles:
         """
         if self._source is None:
             with stage("fetch"):
-                self._source = await fetch_file(self._ports, job.upload.raw_object, self._path)
+                self._source = await fetch_file(self._ports, job.original.raw_object, self._path)
         return self._source
 
     async def mark(self, job: Job, mark_id: UUID, new_path: NewPath) -> Path | bytes:
@@ -73,7 +73,7 @@ class SourceFiles:
 
         Later calls do nothing. Raises PictureRefused.
         """
-        if not self.unshared or job.upload.frames != 1:
+        if not self.unshared or job.original.frames != 1:
             return
 
         now = asyncio.get_running_loop().time
@@ -82,7 +82,7 @@ class SourceFiles:
         self.unshared = []
 
         source = await self.source(job)
-        self.shared = await renderer.share(source, (job.upload.width, job.upload.height), processings, job.owner)
+        self.shared = await renderer.share(source, (job.original.width, job.original.height), processings, job.owner)
         if self.shared is not None:
             self._closing.enter_context(self.shared)
 

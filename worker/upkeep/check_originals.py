@@ -22,7 +22,7 @@ async def are_originals_lost(ports: Ports) -> bool:
     Later uploads don't hide the loss. Raises Unavailable.
     """
     rows = await ports.upkeep.scan(None, ROWS)
-    uploads = [row.upload for row in rows if row.is_image and not row.upload.is_copy][:SAMPLE]
+    uploads = [row.original for row in rows if row.is_image and not row.original.is_copy][:SAMPLE]
     is_lost = False
     for upload in uploads:
         try:

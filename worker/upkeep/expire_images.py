@@ -9,7 +9,6 @@ from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from common.domain.images.entry import Entry
-from common.domain.jobs.job import image_of
 from common.observability.telemetry import EXPIRED, about, log
 from common.ports import Ports
 from common.usecases.announce import announce_images
@@ -33,7 +32,7 @@ async def expire_images(
             if row.id in exempt or not await _is_final(ports, row):
                 continue
             if expired := await ports.images.mark_deleted(row.id, None, timedelta(0), spared=exempt):
-                with about(row.upload):
+                with about(row.original):
                     await announce_images(ports, [expired.image])
                     log.info("image expired")
                 EXPIRED.inc()
@@ -46,7 +45,7 @@ async def _is_final(ports: Ports, row: Entry) -> bool:
     """Whether this is an image, and all of its renditions are final."""
     if not row.is_image:
         return False
-    image = image_of([row.job]) if row.job and not row.job.has_others else await ports.images.get(row.id)
+    image = (row.job.image if row.job else None) or await ports.images.get(row.id)
     return image is not None and all(each.status.is_final for each in image.renditions)
 
 

@@ -36,12 +36,12 @@ async def read_entry(ports: Ports, row_id: UUID) -> Entry | None:
     image = await ports.images.get(row_id)
     if job := await ports.images.job(row_id):
         return Entry.of(job)
-    return Entry(upload=image, job=None, created_at=image.created_at) if image else None
+    return Entry(original=image.original, job=None, created_at=image.created_at) if image else None
 
 
 def needed_objects(row: Entry) -> set[tuple[Bucket, str]]:
     """Returns the bucket and key of each object that a final row should have."""
-    file = {(Bucket.RAW, row.upload.raw_key)} if row.is_image else set()
+    file = {(Bucket.RAW, row.original.raw_key)} if row.is_image else set()
     return file | ({(Bucket.PROCESSED, row.result.key)} if row.result else set())
 
 

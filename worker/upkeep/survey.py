@@ -205,7 +205,7 @@ class Survey:
         room = MAX_FINDINGS - len(self.suspects.without_object)
         for row_id in row_ids[:room]:
             self.suspects.without_object.append(row_id)
-            self.suspects.damaged_images.add(batch.rows[row_id].upload.id)
+            self.suspects.damaged_images.add(batch.rows[row_id].original.id)
 
 
 async def _recorded_keys(ports: Ports) -> AsyncGenerator[str, None]:
@@ -247,6 +247,6 @@ async def _without_caches(ports: Ports, rows: list[Entry]) -> list[UUID]:
 
     All of a folder's copies may lack an object.
     """
-    copies = [row.id for row in rows if row.is_image and row.upload.is_copy]
+    copies = [row.id for row in rows if row.is_image and row.original.is_copy]
     caches = set(copies) - await ports.upkeep.pinned(copies) if copies else set()
     return [row.id for row in rows if row.id not in caches]

@@ -223,10 +223,10 @@ async def _report_lost_objects(ports: Ports, found: Findings, row_ids: list[UUID
             continue
         # With the wrong object store, every image seems to have lost its objects, which would flood the log.
         if len(found.without_object) < FEW:
-            with about(row.upload):
+            with about(row.original):
                 log.error("an object of a final image is gone")
         found.without_object.append(row.id)
-        found.damaged_images.add(row.upload.id)
+        found.damaged_images.add(row.original.id)
 
 
 async def _row_without_object(ports: Ports, row_id: UUID) -> Entry | None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from common.domain.images.image import NO_PROCESSING, UPLOAD_FIELDS, Image, Upload
+from common.domain.images.image import NO_PROCESSING, Image
 from common.domain.images.rendition import FailureCode, Rendition
 from common.domain.jobs.job import Job, new_job
 from common.ports import Ports
@@ -56,25 +56,22 @@ async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
     image = await ports.images.get(image_id)
     first_job = await ports.images.job(image_id)
     if image is None:  # the id is unknown, or belongs to a further rendition
-        return await _with_full_uploads(ports, [first_job]) if first_job else []
+        return await _with_uploads(ports, [first_job]) if first_job else []
 
     further_jobs = []
     for rendition in image.renditions:
         job = None if rendition.is_first else await ports.images.job(rendition.id)
         if job:
             further_jobs.append(job)
-    return [first_job or _placeholder_job(image), *await _with_full_uploads(ports, further_jobs)]
+    return [first_job or _placeholder_job(image), *await _with_uploads(ports, further_jobs)]
 
 
-async def _with_full_uploads(ports: Ports, jobs: Sequence[Job]) -> list[Job]:
-    """Returns the jobs with their images' names, tags and metadata.
-
-    The database returns those fields only with the job of a first rendition.
-    """
-    image_ids = [job.image_id for job in jobs if not job.rendition.is_first]
-    images = await ports.catalog.images_by_id(image_ids) if image_ids else []
-    uploads = {image.id: Upload(**{name: getattr(image, name) for name in UPLOAD_FIELDS}) for image in images}
-    return [replace(job, upload=uploads.get(job.image_id, job.upload)) for job in jobs]
+async def _with_uploads(ports: Ports, jobs: Sequence[Job]) -> list[Job]:
+    """Reads the uploads that the jobs lack. The database returns one only with the job of a first rendition."""
+    image_ids = [job.image_id for job in jobs if job.upload is None]
+    found = await ports.catalog.uploads_by_id(image_ids) if image_ids else []
+    uploads = {upload.id: upload for upload, _ in found}
+    return [replace(job, upload=job.upload or uploads.get(job.image_id)) for job in jobs]
 
 
 def _placeholder_job(image: Image) -> Job:
@@ -91,7 +88,8 @@ def _placeholder_job(image: Image) -> Job:
         updated_at=image.changed_at or image.updated_at,
         completed_at=image.completed_at,
     )
-    return new_job(image, rendition, image.priority, image.created_at, has_others=bool(image.renditions))
+    job = new_job(image, rendition, image.priority, image.created_at, has_others=bool(image.renditions))
+    return replace(job, upload=image)
 
 
 async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job, None]:
@@ -106,6 +104,6 @@ async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Jo
         before: UUID | None = None
         while page := await ports.catalog.failures(owner=criteria.owner, before=before, limit=PAGE, of_id=wanted_id):
             matching = [job for job in page if criteria.matches(job, now)]
-            for job in await _with_full_uploads(ports, matching):
+            for job in await _with_uploads(ports, matching):
                 yield job
             before = page[-1].id

@@ -4,14 +4,15 @@ A job makes one rendition of an image. It holds the fields of that rendition and
 """
 
 import json
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any
 from uuid import UUID
 
 from cli.messages import counted, printable
+from common.domain.images.image import UPLOAD_FIELDS, Image, Upload
 from common.domain.images.key_state import key_fields
-from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job import Job
 
 _ROW_FORMAT = "{:<36}  {:<20}  {:<18}  {:>8}  {:<36}  {}"
 HEADER = _ROW_FORMAT.format("IMAGE", "FAILED AT", "CODE", "ATTEMPTS", "OWNER", "FILE")
@@ -40,9 +41,11 @@ def to_json(job: Job, *other_jobs: Job, indent: int | None = None) -> str:
     """
     fields = _flatten(job)
     if other_jobs:
-        image = asdict(image_of([job, *other_jobs]), dict_factory=_stored_fields)
-        fields |= {name: image[name] for name in _IMAGE_FIELDS}
-        fields["rows"] = [_flatten(each) for each in (job, *other_jobs)]
+        jobs = [job, *other_jobs]
+        image = Image.of(_upload_of(job), [each.rendition for each in jobs], job.priority, job.created_at)
+        image_fields = asdict(image, dict_factory=_stored_fields)
+        fields |= {name: image_fields[name] for name in _IMAGE_FIELDS}
+        fields["rows"] = [_flatten(each) for each in jobs]
     return json.dumps(fields, default=_as_text, indent=indent)
 
 
@@ -54,19 +57,25 @@ def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
     return {name: value for name, value in fields if name not in _UNSTORED_FIELDS}
 
 
+def _upload_of(job: Job) -> Upload:
+    """An image that was deleted while the command ran has lost its labels."""
+    return job.upload or Upload(**vars(job.original))
+
+
 def _flatten(job: Job) -> dict[str, Any]:
     """Returns the job's fields beside its upload's and its rendition's."""
-    own = asdict(job, dict_factory=_stored_fields)
-    upload: dict[str, Any] = own.pop("upload")
+    whole = _upload_of(job)
+    own = asdict(replace(job, upload=whole), dict_factory=_stored_fields)
+    upload = {name: own["upload"][name] for name in UPLOAD_FIELDS}
     rendition: dict[str, Any] = own.pop("rendition")
-    del own["state"], own["has_stale_upload"]
+    del own["original"], own["upload"], own["state"]
     del upload["own_version"], upload["changed_at"], upload["key_state"]
-    upload |= key_fields(job.upload.key_state)
+    upload |= key_fields(whole.key_state)
     if job.rendition.is_first:
         # The first rendition stands for its image too, so changes to the image's labels count.
-        rendition["version"] += job.upload.own_version
-        if job.upload.changed_at:
-            rendition["updated_at"] = max(job.rendition.updated_at, job.upload.changed_at)
+        rendition["version"] += whole.own_version
+        if whole.changed_at:
+            rendition["updated_at"] = max(job.rendition.updated_at, whole.changed_at)
     return upload | rendition | own | {"deleted": False}  # a deleted image has no jobs
 
 

@@ -54,11 +54,12 @@ class Task:
 
 def job_of(task: Task, jobs: list[Job]) -> Job | None:
     """Returns the job that makes the task's picture, among the jobs of its image."""
-    if not jobs:
+    upload = jobs[0].upload if jobs else None
+    if upload is None:
         return None
     processing = task.processing
     if task.name:
-        processing = processings_by_name(jobs[0].upload, jobs).get(task.name)
+        processing = processings_by_name(upload, jobs).get(task.name)
     return next((job for job in jobs if job.rendition.processing == processing), None)
 
 

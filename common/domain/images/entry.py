@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Self
 from uuid import UUID
 
-from common.domain.images.image import Upload
+from common.domain.images.image import Original
 from common.domain.images.rendition import Result
 from common.domain.jobs.job import Job
 
@@ -17,21 +17,21 @@ class Entry:
     `created_at` is the image's, unless this is a further job.
     """
 
-    upload: Upload
+    original: Original
     job: Job | None
     created_at: datetime
 
     @classmethod
     def of(cls, job: Job) -> Self:
-        return cls(upload=job.upload, job=job, created_at=job.created_at)
+        return cls(original=job.original, job=job, created_at=job.created_at)
 
     @property
     def id(self) -> UUID:
-        return self.job.id if self.job else self.upload.id
+        return self.job.id if self.job else self.original.id
 
     @property
     def is_image(self) -> bool:
-        return self.id == self.upload.id
+        return self.id == self.original.id
 
     @property
     def result(self) -> Result | None:

@@ -5,7 +5,7 @@ In doubt, a picture stays.
 
 from typing import Protocol
 
-from common.domain.images.image import Upload
+from common.domain.images.image import Original
 from common.domain.images.rendition import Rendition
 from common.domain.processings.cost import check_cost
 from common.domain.processings.processing import parse
@@ -43,7 +43,7 @@ def may_be_freed(processing: str, successor: str | None, *, has_face_models: boo
     return has_face_models or not steps.needs_faces
 
 
-def is_within_limits(upload: Upload, picture: Rendition, today: RenderLimits) -> bool:
+def is_within_limits(upload: Original, picture: Rendition, today: RenderLimits) -> bool:
     """Whether a worker would still read this original and make this picture.
 
     The limits may have been lowered since.

@@ -150,6 +150,10 @@ class Upload(Original, Labels):
         return isinstance(self.key_state, Awaits)
 
     @property
+    def original(self) -> Original:
+        return Original(**{name: getattr(self, name) for name in _ORIGINAL_FIELDS})
+
+    @property
     def is_trashed(self) -> bool:
         return isinstance(self.key_state, InTrash)
 
@@ -166,6 +170,7 @@ class Upload(Original, Labels):
         return {"names": {}, **{name: getattr(empty, name) for name in LABEL_NAMES}}
 
 
+_ORIGINAL_FIELDS = tuple(each.name for each in fields(Original))
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 
 

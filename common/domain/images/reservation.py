@@ -46,13 +46,13 @@ def _frees_old_picture(edit: ImageEdit, job: Job, name: str | None, today: Rende
         return False
     if not may_be_freed(old.processing, job.work, has_face_models=parse(job.work).needs_faces):
         return False
-    return is_within_limits(job.upload, old, today)
+    return is_within_limits(job.original, old, today)
 
 
 def _estimate(job: Job, today: RenderLimits) -> int:
-    kind = Format(job.upload.content_type)
-    size = (job.upload.width, job.upload.height)
-    frames = max(1, job.upload.frames)
+    kind = Format(job.original.content_type)
+    size = (job.original.width, job.original.height)
+    frames = max(1, job.original.frames)
     try:
         return min(result_bytes(parse(job.rendition.processing), kind, size, frames), today.limits.result_bytes)
     except InvalidProcessing:  # a plugin is gone

@@ -7,7 +7,7 @@ A job that keeps crashing workers is *quarantined*: a worker runs it alone, so t
 """
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -17,8 +17,8 @@ from uuid import UUID
 from common.domain.images.image import (
     DEFAULT_NAME,
     NO_PROCESSING,
-    UPLOAD_FIELDS,
     Image,
+    Original,
     Priority,
     Upload,
     readability_checks,
@@ -93,11 +93,9 @@ class Job:
     """The work of making one rendition, with what workers and operators need to know about it.
 
     Attributes:
-        upload: The file that the rendition is made from. Its labels, names and keys are only reliable if the job
-            `shows_whole_image`.
+        upload: The image's upload with its labels, unless the store has read only a part of it, or an outdated one.
         state: None once the job has ended. Its rendition says how.
         has_others: The image has other jobs too.
-        has_stale_upload: The image changed while a statement waited for this job, so `upload` is out of date.
         fence: Grows with each claim. A worker's writes carry the fence of its claim, so they fail once another worker
             has claimed the job. Retries and remakes raise it too, so it says nothing about how long a job has waited.
         outages: The number of attempts that failed through no fault of the picture: a service was unavailable, the
@@ -109,12 +107,12 @@ class Job:
     """
 
     rendition: Rendition
-    upload: Upload
+    original: Original
     priority: Priority
     created_at: datetime
+    upload: Upload | None = field(default=None, compare=False)
     state: JobState | None = field(default=JobState.NEW, compare=False)
     has_others: bool = False
-    has_stale_upload: bool = field(default=False, compare=False)
     fence: int = 0
     outages: int = 0
     crashes: int = 0
@@ -150,16 +148,14 @@ class Job:
     @property
     def request_id(self) -> str:
         """Logs and messages about the job carry the id of the upload's request."""
-        return self.upload.request_id
+        return self.original.request_id
 
     @property
-    def shows_whole_image(self) -> bool:
-        """Whether `image_of([job])` gives the image as readers see it. If not, read the image from the store.
-
-        It doesn't if the image has other jobs. Nor does it if `upload` is stale: an old upload with a current rendition
-        would show a state that the image never had.
-        """
-        return not (self.has_others or self.has_stale_upload)
+    def image(self) -> Image | None:
+        """The image as readers see it, or None if that has to be read from the store."""
+        if self.upload is None or self.has_others:
+            return None
+        return Image.of(self.upload, [self.rendition], self.priority, self.created_at)
 
     @property
     def is_check(self) -> bool:
@@ -243,21 +239,25 @@ def new_job(
     upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True
 ) -> Job:
     """Returns the job for a rendition that isn't stored yet."""
-    values = {name: getattr(upload, name) for name in UPLOAD_FIELDS}
     return Job(
-        rendition=rendition,
-        upload=Upload(**values),
-        priority=priority,
-        created_at=created_at,
-        has_others=has_others,
+        rendition=rendition, original=upload.original, priority=priority, created_at=created_at, has_others=has_others
     )
 
 
 def jobs_of(image: Image) -> list[Job]:
     """Returns the jobs to store for a new image. Without renditions it has none, or only a check."""
     renditions = image.renditions or readability_checks(image, image.created_at)
+    original = image.original
     return [
-        new_job(image, each, image.priority, image.created_at, has_others=len(renditions) > 1) for each in renditions
+        Job(
+            rendition=rendition,
+            original=original,
+            upload=image,
+            priority=image.priority,
+            created_at=image.created_at,
+            has_others=len(renditions) > 1,
+        )
+        for rendition in renditions
     ]
 
 
@@ -267,13 +267,6 @@ def processings_by_name(upload: Upload, jobs: Iterable[Job]) -> dict[str, str]:
         return upload.names
     first = next((job for job in jobs if job.rendition.is_first and not job.is_check), None)
     return {DEFAULT_NAME: first.rendition.processing} if first else {}
-
-
-def image_of(jobs: Sequence[Job]) -> Image:
-    """Returns an image as readers see it. The jobs must begin with the image's first one."""
-    first = jobs[0]
-    renditions = [job.rendition for job in jobs]
-    return Image.of(first.upload, renditions, first.priority, first.created_at)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

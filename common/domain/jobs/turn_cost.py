@@ -21,9 +21,11 @@ FETCHED_BYTES_PER_SECOND = 100e6
 
 def estimated_seconds(job: Job) -> float:
     """Returns about how long the job keeps a worker busy."""
-    upload = job.upload
-    rendering = _cached_render_seconds(job.work, upload.content_type, (upload.width, upload.height), upload.frames)
-    return OVERHEAD_SECONDS + upload.size_bytes / FETCHED_BYTES_PER_SECOND + rendering
+    original = job.original
+    rendering = _cached_render_seconds(
+        job.work, original.content_type, (original.width, original.height), original.frames
+    )
+    return OVERHEAD_SECONDS + original.size_bytes / FETCHED_BYTES_PER_SECOND + rendering
 
 
 def turn_costs(jobs: Sequence[Job]) -> list[int]:

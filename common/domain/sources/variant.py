@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple, Self, TypeVar
 from uuid import UUID
 
-from common.domain.images.image import Upload
+from common.domain.images.image import Original
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
 from common.formats import Format
@@ -165,7 +165,7 @@ def least_used(uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
     return chosen
 
 
-def shows_whole_picture(upload: Upload, processing: Processing, result: Rendered) -> bool:
+def shows_whole_picture(upload: Original, processing: Processing, result: Rendered) -> bool:
     """Whether a rendered result looks like the original: uncropped, and in the original's colours.
 
     An image without renditions takes its placeholder from the first picture that is rendered of it. The placeholder of

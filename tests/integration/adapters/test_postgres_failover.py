@@ -56,7 +56,7 @@ async def test_lost_commits_cost_no_picture(servers, tmp_path):
         await delete_image(after, ALICE, deleted.id)
         jobs = [await new.job(each.id) for each in (claimed, completed)]
 
-    originals = {(Bucket.RAW, job.upload.raw_key): job.upload.sha256 for job in jobs}
+    originals = {(Bucket.RAW, job.original.raw_key): job.original.sha256 for job in jobs}
     results = {(Bucket.PROCESSED, job.rendition.result.key): job.rendition.result.sha256 for job in jobs}
     [lost_upload] = [file.key async for file in list_set_aside(world.blobs)]
     stored = {key: sha256(content).hexdigest() for key, content in world.blobs.objects.items()}

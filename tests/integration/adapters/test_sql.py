@@ -25,11 +25,11 @@ from common.domain.diagnosis import Diagnosis
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.jobs.job import Job, image_of, jobs_of
+from common.domain.jobs.job import Job, jobs_of
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.catalog import ListFilter
 from gateway.images.list_images import list_images
-from tests.support.builders import image, several
+from tests.support.builders import image, image_of, several
 from tests.support.databases import OTHERS, execute, opened, patient, poll, postgres_database, transaction
 from tests.support.deliveries import until
 from tests.support.sockets import Server, free_port, silence

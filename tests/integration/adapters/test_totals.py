@@ -75,7 +75,9 @@ async def add_at_random(connection, random):
     upload = new_image_row(new) | random_upload(random) | {"is_original_only": random.random() < 0.3}
     await connection.execute(insert(IMAGES).values(upload))
     if random.random() < 0.8:
-        rendition = new_rendition_row(jobs_of(new)[0]) | random_rendition(random) | {"due_at": NOW, "cost": 1}
+        rendition = (
+            new_rendition_row(jobs_of(new)[0], new.own_version) | random_rendition(random) | {"due_at": NOW, "cost": 1}
+        )
         rendition["is_check"] = random.random() < 0.2
         if not rendition["is_check"] and random.random() < 0.5:
             rendition |= {"outcome": "completed", "result_key": "a/1"}

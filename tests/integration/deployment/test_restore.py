@@ -268,7 +268,7 @@ async def _nothing_superfluous(installation: Installation, ports: Ports) -> bool
     """The objects are those that rows name, and no others."""
     named: set[str] = set()
     for row in await ports.upkeep.scan(None, 100):
-        named.add(f"{Bucket.RAW}/{row.upload.raw_key}")
+        named.add(f"{Bucket.RAW}/{row.original.raw_key}")
         if row.result is not None:
             named.add(f"{Bucket.PROCESSED}/{row.result.key}")
     return {name for name in installation.objects() if "/set-aside/" not in name} == named

@@ -211,7 +211,7 @@ async def test_sweeping_on_and_on_takes_nothing_from_clients_and_workers(
     expected = {
         place
         for job in jobs
-        for place in ((Bucket.RAW, job.upload.raw_key), (Bucket.PROCESSED, job.rendition.result.key))
+        for place in ((Bucket.RAW, job.original.raw_key), (Bucket.PROCESSED, job.rendition.result.key))
     }
     assert left == expected
     found = await installation.swept()

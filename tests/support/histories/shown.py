@@ -94,7 +94,7 @@ def job(found):
         return {"id": str(found.id)}
     # Whether the broker has confirmed a message makes no difference to users.
     state = "queued" if found.state == "offered" else plain(found.state or found.rendition.status)
-    return rendition(found.rendition) | _parts(found, OF_JOB) | {"state": state, "file": found.upload.sha256}
+    return rendition(found.rendition) | _parts(found, OF_JOB) | {"state": state, "file": found.original.sha256}
 
 
 def jobs(found):

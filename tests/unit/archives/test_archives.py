@@ -167,7 +167,7 @@ async def test_replaced_versions_are_left_out_unless_they_are_asked_for(world):
         ({"tag": ["red"]}, 1),
         ({}, 1),
         ({"earlier": True}, 2),
-        ({"sha256": row.job.upload.sha256}, 1),
+        ({"sha256": row.job.original.sha256}, 1),
     ):
         assert (await ask(world, **filters)).json()["count"] == count
     await trash(world, old)

@@ -169,7 +169,7 @@ async def test_a_response_that_breaks_off_has_no_end(
 
     class Opening:
         async def __aenter__(self) -> Blob:
-            return Blob(size_bytes=world.images.rows[image_id].job.upload.size_bytes, chunks=chunks())
+            return Blob(size_bytes=world.images.rows[image_id].job.original.size_bytes, chunks=chunks())
 
         async def __aexit__(self, *_: object) -> None: ...
 

@@ -23,7 +23,7 @@ from common.domain.images.change import Change
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.images.set_aside import parse_key
-from common.domain.jobs.job import RetryPolicy, image_of
+from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import JobMessage
 from common.domain.jobs.report import Tally
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
@@ -46,7 +46,7 @@ from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.get_image import get_image
 from gateway.images.retry_images import retry_image
 from gateway.limits import GatewayLimits as GatewayLimits
-from tests.support.builders import rendition_of
+from tests.support.builders import image_of, rendition_of
 from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
 from tests.support.failed_images import retry_failed
 from tests.support.gateway import DEFAULTS

@@ -20,7 +20,6 @@ from common.domain.accounts.principal import Principal
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
-from common.domain.jobs.job import image_of
 from common.domain.jobs.report import Tally
 from common.errors import ImageNotFound, Unavailable
 from common.ports import Ports
@@ -29,6 +28,7 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.usecases.finish_deletion import BATCH, GRACE, finish_due_deletions
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
+from tests.support.builders import image_of
 from tests.support.disturbed import Disturbed, Failing, Killed
 from tests.support.gateway import running
 from tests.support.overlaps import Overlaps

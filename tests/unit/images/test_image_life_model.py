@@ -202,7 +202,7 @@ class Lives(RuleBasedStateMachine):
         if row is None:
             return
         asked_by = AskedBy.NAME if name else AskedBy.LINK
-        requested = rendition_of(row.job, f"resize:{width}", sha256=row.job.upload.sha256, asked_by=asked_by)
+        requested = rendition_of(row.job, f"resize:{width}", sha256=row.job.original.sha256, asked_by=asked_by)
         # A client who names a rendition that is there has it tried again if it has failed.
         others = (each.job for each in self.world.images.rows.values())
         is_there = any(

@@ -11,8 +11,8 @@ from uuid import UUID
 import pytest
 
 from common.domain.images.rendition import ImageStatus
-from common.domain.jobs.job import image_of
 from common.ports.blob_store import LINK_SECONDS, Bucket
+from tests.support.builders import image_of
 from tests.support.gateway import (
     ADMIN,
     ALICE,

@@ -14,12 +14,12 @@ from prometheus_client import REGISTRY
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.jobs.job import image_of
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports import Ports
 from gateway.images import get_image as module
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image, wait_until_final
+from tests.support.builders import image_of
 from tests.support.disturbed import Disturbed, Watched
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time, now

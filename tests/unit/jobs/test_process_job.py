@@ -17,7 +17,7 @@ from structlog.testing import capture_logs
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus, Result
 from common.domain.jobs import abilities
-from common.domain.jobs.job import Job, RetryPolicy, image_of
+from common.domain.jobs.job import Job, RetryPolicy
 from common.domain.jobs.message import JobMessage, decode
 from common.domain.jobs.report import Tally
 from common.errors import ImageNotFound, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
@@ -28,7 +28,7 @@ from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
 from tests.support import builders
 from tests.support import world as worlds
-from tests.support.builders import failed_image, rendition_of
+from tests.support.builders import failed_image, image_of, rendition_of
 from tests.support.caches import known
 from tests.support.job_runner import process_job
 from tests.support.spans import recorded
@@ -436,7 +436,7 @@ async def test_a_rendition_that_this_version_cannot_read_does_not_stop_the_other
 
 
 async def test_a_missing_upload_fails_at_once(world: World) -> None:
-    await world.blobs.delete(Bucket.RAW, world.image.upload.raw_key)
+    await world.blobs.delete(Bucket.RAW, world.image.original.raw_key)
 
     image = await world.process_it()
 
@@ -446,8 +446,8 @@ async def test_a_missing_upload_fails_at_once(world: World) -> None:
 
 
 async def test_an_upload_that_changed_in_the_store_is_not_rendered(world: World) -> None:
-    content = world.blobs.objects[Bucket.RAW, world.image.upload.raw_key]
-    world.blobs.objects[Bucket.RAW, world.image.upload.raw_key] = content[:-1]
+    content = world.blobs.objects[Bucket.RAW, world.image.original.raw_key]
+    world.blobs.objects[Bucket.RAW, world.image.original.raw_key] = content[:-1]
 
     first = await world.process_it()
 
@@ -456,7 +456,7 @@ async def test_an_upload_that_changed_in_the_store_is_not_rendered(world: World)
     assert world.renderer.calls == 0
 
     # where it is itself again, all is well; else it fails, and it is not the picture that is blamed
-    world.blobs.objects[Bucket.RAW, world.image.upload.raw_key] = b"another picture"
+    world.blobs.objects[Bucket.RAW, world.image.original.raw_key] = b"another picture"
     second = await world.process_it()
     assert second is not None
     assert second.failure is not None
@@ -470,7 +470,7 @@ async def test_an_upload_that_grew_in_the_store_is_not_rendered(
 ) -> None:
     if is_large:
         monkeypatch.setattr("common.usecases.fetch_file.IN_MEMORY_BYTES", 0)
-    world.blobs.objects[Bucket.RAW, world.image.upload.raw_key] += b"!"
+    world.blobs.objects[Bucket.RAW, world.image.original.raw_key] += b"!"
 
     for _ in range(RETRY.max_attempts):
         image = await world.process_it()

@@ -18,7 +18,7 @@ from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.set_aside import parse_key
-from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job import Job
 from common.domain.sources.variant import VariantId
 from common.errors import Full, Unavailable
 from common.ports import Ports
@@ -27,6 +27,7 @@ from common.ports.variant_store import VariantUse
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.mark_store import is_marker
 from gateway.images.delete_image import delete_image
+from tests.support.builders import image_of
 from tests.support.disturbed import Disturbed, Failing
 from tests.support.overlaps import Overlaps
 from tests.support.stored_rows import put_back, set_image_columns, set_job_columns, take_out
@@ -148,7 +149,7 @@ async def test_any_rows_beside_any_objects(world: World, monkeypatch: pytest.Mon
 
     def is_whole(row: Job) -> bool:
         is_there = row.rendition.result is None or (Bucket.PROCESSED, row.rendition.result.key) in before
-        return is_there and (Bucket.RAW, row.upload.raw_key) in before
+        return is_there and (Bucket.RAW, row.original.raw_key) in before
 
     found = await swept(world, however_many=True)
 
@@ -268,7 +269,7 @@ async def test_a_final_image_whose_object_is_gone_is_told_and_left(world: World)
     await world.image_in(ImageStatus.COMPLETED)
     assert without_result.rendition.result
     del (
-        world.blobs.objects[Bucket.RAW, without_raw.upload.raw_key],
+        world.blobs.objects[Bucket.RAW, without_raw.original.raw_key],
         world.blobs.objects[Bucket.PROCESSED, without_result.rendition.result.key],
     )
 
@@ -280,7 +281,7 @@ async def test_a_final_image_whose_object_is_gone_is_told_and_left(world: World)
 
 async def test_an_image_deleted_during_the_grace_period_is_not_reported(world: World) -> None:
     image = await world.image_in(ImageStatus.COMPLETED)
-    del world.blobs.objects[Bucket.RAW, image.upload.raw_key]
+    del world.blobs.objects[Bucket.RAW, image.original.raw_key]
 
     found = await swept(world, meanwhile=lambda: delete_image(world.ports, ALICE, image.id))
 
@@ -413,7 +414,7 @@ async def test_rows_without_an_object_are_reported_until_the_count_is_stale(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     image = await world.image_in(ImageStatus.FAILED)
-    del world.blobs.objects[Bucket.RAW, image.upload.raw_key]
+    del world.blobs.objects[Bucket.RAW, image.original.raw_key]
     policy = UpkeepPolicy(
         sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7)
     )
@@ -589,7 +590,7 @@ async def test_a_variant_keeps_its_record_if_its_image_appears_during_the_grace(
 
 async def test_a_doubtful_sweep_names_what_it_has_seen(world):
     damaged = await world.image_in(ImageStatus.FAILED)
-    del world.blobs.objects[Bucket.RAW, damaged.upload.raw_key]
+    del world.blobs.objects[Bucket.RAW, damaged.original.raw_key]
     unknown = {await litter(world, Bucket.RAW, str(uuid7())) for _ in range(FEW + 1)}
 
     found = await swept(world)

@@ -16,10 +16,10 @@ from starlette.types import Message, Receive, Scope, Send
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.jobs.job import image_of
 from common.domain.processings.processing import DEFAULT
 from common.errors import UnsupportedMedia
 from common.ports.blob_store import IN_MEMORY_BYTES
+from tests.support.builders import image_of
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, running, slug, unavailable
 from tests.support.hostile_files import apng
 from tests.support.pictures import huge_header_png, photo_png

@@ -115,7 +115,10 @@ class SqlCatalog:
     async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
         images = select_images(is_postgres=self._db.is_postgres, with_links=True)
         rows = await self._db.scan(images.where(_C.id.in_(image_ids), ~_C.deleted))
-        return [job for each in rows_by_image(rows.mappings()) for job in to_jobs(*each)]
+        jobs = []
+        for image_row, rendition_rows in rows_by_image(rows.mappings()):
+            jobs += to_jobs(to_upload(image_row), rendition_rows)
+        return jobs
 
     async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
         async with self._db.scanning() as connection:

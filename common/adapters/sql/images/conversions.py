@@ -11,7 +11,7 @@ from common.adapters.sql.images.joins import image_half
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.scheduler import PRIORITIES, URGENCIES, account_name, account_named
 from common.adapters.sql.jobs.states import STATUSES
-from common.domain.images.image import UPLOAD_FIELDS, Image, OriginCopy, Priority, Upload
+from common.domain.images.image import UPLOAD_FIELDS, Image, Original, OriginCopy, Priority, Upload
 from common.domain.images.key_state import key_fields, key_state_of
 from common.domain.images.label_checks import compact
 from common.domain.images.labels import LABEL_NAMES, Labels
@@ -71,7 +71,10 @@ def to_rendition(row: Row, filename: str) -> Rendition:
 
 
 def to_job(rendition_row: Row, image_row: Row, *, has_others: bool = True) -> Job:
-    return _to_job(rendition_row, to_upload(image_row), has_others=has_others)
+    """Only the job of a first rendition gets the upload, because only its `image_row` has the LONG_COLUMNS."""
+    upload = to_upload(image_row)
+    is_first = rendition_row["id"] == upload.id
+    return _to_job(rendition_row, upload.original, upload if is_first else None, has_others=has_others)
 
 
 def to_joined_job(row: Row) -> Job:
@@ -79,11 +82,11 @@ def to_joined_job(row: Row) -> Job:
     return to_job(row, image_half(row), has_others=bool(row["has_others"]))
 
 
-def to_jobs(image_row: Row, rendition_rows: Sequence[Row]) -> list[Job]:
-    """Converts all rows of one image. The jobs share one upload, and begin with the first rendition's."""
-    upload = to_upload(image_row)
+def to_jobs(upload: Upload, rendition_rows: Sequence[Row]) -> list[Job]:
+    """Converts all rows of one image. The jobs begin with the first rendition's."""
+    original = upload.original
     return [
-        _to_job(row, upload, has_others=len(rendition_rows) > 1 or row["id"] != upload.id)
+        _to_job(row, original, upload, has_others=len(rendition_rows) > 1 or row["id"] != upload.id)
         for row in sorted(rendition_rows, key=_upload_first)
     ]
 
@@ -131,7 +134,7 @@ def new_image_row(image: Image) -> dict[str, Any]:
     }
 
 
-def new_rendition_row(job: Job, *, by_source: bool = False) -> dict[str, Any]:
+def new_rendition_row(job: Job, image_version: int, *, by_source: bool = False) -> dict[str, Any]:
     """Returns the columns of a new job, except `due_at`, `cost` and `turn`.
 
     `by_source`: it is stored together with a source's copy.
@@ -146,7 +149,7 @@ def new_rendition_row(job: Job, *, by_source: bool = False) -> dict[str, Any]:
         "by_source": by_source,
         "reserved_bytes": rendition.expected_bytes,
         "state": JobState.NEW,
-        "image_version": job.upload.own_version,
+        "image_version": image_version,
         **scheduling_columns(job),
     }
 
@@ -206,9 +209,10 @@ def _to_copy(row: Row) -> OriginCopy:
     )
 
 
-def _to_job(row: Row, upload: Upload, *, has_others: bool) -> Job:
+def _to_job(row: Row, original: Original, upload: Upload | None, *, has_others: bool) -> Job:
     return Job(
-        rendition=to_rendition(row, upload.filename),
+        rendition=to_rendition(row, original.filename),
+        original=original,
         upload=upload,
         priority=Priority(row["priority"]),
         state=row["state"] and JobState(row["state"]),

@@ -78,7 +78,7 @@ class ImageInserter:
         if not jobs:
             yield self._inserting_event, completion_event(image)
             return
-        for row in new_rendition_rows(self._db, jobs, due_in, by_source=image.is_copy):
+        for row in new_rendition_rows(self._db, jobs, image.own_version, due_in, by_source=image.is_copy):
             yield self._inserting_rendition, row
 
 
@@ -104,7 +104,7 @@ def all_parameters(db: Database, image: Image, due_in: timedelta) -> dict[str, A
     jobs = jobs_of(image)
     if not jobs:
         return parameters | _prefixed(EVENTS, completion_event(image))
-    row = new_rendition_row(jobs[0], by_source=image.is_copy)
+    row = new_rendition_row(jobs[0], image.own_version, by_source=image.is_copy)
     row["id"] = [job.id for job in jobs]
     row["processing"] = [job.rendition.processing for job in jobs]
     row["reserved_bytes"] = [job.rendition.expected_bytes for job in jobs]

@@ -48,7 +48,7 @@ class PlaceholderLender:
         rendition = job.rendition
         if rendition.result is None or rendition.result.color is None:
             return []
-        is_whole = shows_whole_picture(job.upload, parse(rendition.processing), rendition.result)
+        is_whole = shows_whole_picture(job.original, parse(rendition.processing), rendition.result)
         # The job is completed, whatever happens here. The next rendition tries again.
         with suppress(Unavailable):
             if is_whole or image_row["placeholder_color"] is None:

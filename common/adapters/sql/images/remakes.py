@@ -157,8 +157,8 @@ class SqlRemakeStore:
 
 def to_edit(image_row: Row, rendition_rows: Sequence[Row], now: datetime) -> ImageEdit:
     """Converts the rows of LOCKING_IMAGE and LOCKING_RENDITIONS."""
-    jobs = to_jobs(image_row, rendition_rows)
-    upload = jobs[0].upload if jobs else to_upload(image_row)
+    upload = to_upload(image_row)
+    jobs = to_jobs(upload, rendition_rows)
     return ImageEdit(upload, jobs, Priority(image_row["priority"]), image_row["created_at"], now)
 
 
@@ -190,7 +190,7 @@ def _columns(job: Job) -> dict[str, Any]:
     result, failure, remake = rendition.result, rendition.failure, rendition.remake
     remake_failure = rendition.remake_failure
     return {
-        **{name: value for name, value in new_rendition_row(job).items() if name not in _NOT_EDITED},
+        **{name: value for name, value in new_rendition_row(job, image_version=0).items() if name not in _NOT_EDITED},
         **(result_columns(result) if result else {}),
         "outcome": rendition.status if rendition.status.is_final else None,
         "reserved_bytes": remake.reserved_bytes if remake else rendition.expected_bytes,

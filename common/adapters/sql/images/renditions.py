@@ -17,7 +17,7 @@ from common.adapters.sql.images.rows import inserting_renditions, new_rendition_
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.job_change import change_jobs_in
 from common.adapters.sql.jobs.states import OF_IMAGE, retrying
-from common.domain.images.image import Upload
+from common.domain.images.image import Original, Upload
 from common.domain.images.image_edit import ImageEdit, check_room, give_name
 from common.domain.images.rendition import Rendition
 from common.domain.images.window import Window
@@ -58,14 +58,14 @@ class SqlRenditionStore:
             if image_row is None:
                 return None
             upload = to_upload(image_row)
-            new = new.changed(filename=upload.filename, upload=upload)
+            new = new.changed(filename=upload.filename, original=upload.original)
 
             if name is not None:
                 # A link's picture ends without an event, and must not do so between now and getting its name.
                 await connection.execute(LOCKING_RENDITIONS.with_only_columns(_C.id), image)
             row = await self._selecting_any.one(connection, image | {"of_processing": new.rendition.processing})
             if row is None:
-                await self._add_new(connection, new, due_in, max_renditions, max_stored_bytes)
+                await self._add_new(connection, new, upload, due_in, max_renditions, max_stored_bytes)
                 job = new
             else:
                 job = to_job(row, image_row)
@@ -80,7 +80,7 @@ class SqlRenditionStore:
         return job
 
     async def retry_renditions(
-        self, upload: Upload, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
+        self, upload: Original, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
     ) -> list[Job]:
         async with self._limiter.slot(upload.owner, max_stored_bytes), self._db.transaction() as connection:
             image = {"of_image": upload.id}
@@ -88,7 +88,8 @@ class SqlRenditionStore:
             if image_row is None:
                 return []
             rows = await connection.execute(LOCKING_RENDITIONS.where(_C.id.in_(list(expected_bytes))), image)
-            ids = [job.id for job in to_jobs(image_row, rows.mappings().all()) if job.may_be_retried(now)]
+            jobs = to_jobs(to_upload(image_row), rows.mappings().all())
+            ids = [job.id for job in jobs if job.may_be_retried(now)]
             if not ids:
                 return []
             await check_quota(connection, upload.owner, sum(expected_bytes[each] for each in ids), max_stored_bytes)
@@ -109,11 +110,17 @@ class SqlRenditionStore:
         return LinkedRendition(to_rendition(row, row["filename"]), standing)
 
     async def _add_new(
-        self, connection: AsyncConnection, new: Job, due_in: timedelta, max_renditions: int, max_bytes: int | None
+        self,
+        connection: AsyncConnection,
+        new: Job,
+        upload: Upload,
+        due_in: timedelta,
+        max_renditions: int,
+        max_bytes: int | None,
     ) -> None:
         check_room((await connection.execute(_COUNTING, {"of_image": new.image_id})).scalar_one(), max_renditions)
         await check_quota(connection, new.owner, new.rendition.expected_bytes, max_bytes)
-        [row] = new_rendition_rows(self._db, [new], due_in)
+        [row] = new_rendition_rows(self._db, [new], upload.own_version, due_in)
         await self._adding.one(connection, row)
 
     async def _retry(self, connection: AsyncConnection, failed: Job, expected_bytes: int, max_bytes: int | None) -> Job:

@@ -136,14 +136,14 @@ def inserting_renditions(db: Database) -> postgresql.Insert | sqlite.Insert:
 
 
 def new_rendition_rows(
-    db: Database, jobs: Sequence[Job], due_in: timedelta, *, by_source: bool = False
+    db: Database, jobs: Sequence[Job], image_version: int, due_in: timedelta, *, by_source: bool = False
 ) -> list[dict[str, Any]]:
     """Returns the parameters of `inserting_renditions` for jobs of one image. Only the first gets a turn."""
     shared = {"due_in": db.due_in(due_in), "of_account": account_name(jobs[0].account)}
     rows = []
     for job, cost in zip(jobs, turn_costs(jobs), strict=True):
         costs = {"cost": cost, "turn_cost": cost if job is jobs[0] else None}
-        rows.append(new_rendition_row(job, by_source=by_source) | shared | costs)
+        rows.append(new_rendition_row(job, image_version, by_source=by_source) | shared | costs)
     return rows
 
 
@@ -200,7 +200,7 @@ async def _delete_locked(
     deleted = []
     for row in image_rows:
         renditions = rendition_rows[row["id"]]
-        deleted.append(DeletedImage.of(to_image(row, renditions), to_jobs(row, renditions)))
+        deleted.append(DeletedImage.of(to_image(row, renditions), to_jobs(to_upload(row), renditions)))
     freed = [at_key(row["owner"], row["key"]) for row in image_rows if row["key"] and not row["copy_checked_at"]]
     if freed:
         await connection.execute(FORGETTING_TRASHED, freed)

@@ -1,8 +1,8 @@
-"""Executes an UPDATE of `renditions`, and returns the jobs that it has changed, each with its upload.
+"""Executes an UPDATE of `renditions`, and returns the jobs that it has changed.
 
 It locks no image. On PostgreSQL, it is one statement, whose RETURNING looks up the image. If it waits for a lock, it
 returns the rendition from after the wait, but the image from before. So whoever changes an image also writes the new
-version into its jobs, and a job that has another version than the image beside it `has_stale_upload`.
+version into its jobs, and a job that has another version than the image beside it comes without its `upload`.
 
 SQLite can't return a subquery's whole row, so it reads each job with a second statement of the same transaction.
 """
@@ -97,7 +97,7 @@ def _with_own_image(row: Row) -> ChangedJob:
 def _changed_job(row: Row, image_row: Row) -> ChangedJob:
     job = to_job(row, image_row, has_others=image_row["has_others"])
     if row["image_version"] != image_row["version"]:
-        job = replace(job, has_stale_upload=True)
+        job = replace(job, upload=None)
     return ChangedJob(job, row, image_row)
 
 

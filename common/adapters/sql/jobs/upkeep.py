@@ -82,7 +82,7 @@ class SqlUpkeep:
             # Otherwise each page would read all later images if none of them lacks a first rendition.
             originals = originals.where(_C.id <= max(entry.id for entry in entries))
         for row in (await self._db.scan(originals)).mappings():
-            entries.append(Entry(upload=to_upload(row), job=None, created_at=row["created_at"]))
+            entries.append(Entry(original=to_upload(row).original, job=None, created_at=row["created_at"]))
         return sorted(entries, key=lambda entry: entry.id)[:limit]
 
     async def scan_deletions(self, after: UUID | None, limit: int) -> Sequence[UUID]:
