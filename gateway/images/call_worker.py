@@ -15,7 +15,7 @@ from uuid import UUID
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure
-from common.domain.jobs.job import VALIDATION, Account
+from common.domain.jobs.job import Account, Check
 from common.domain.processings.processing import Processing, parse
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import VariantId
@@ -38,7 +38,7 @@ from gateway.images.copy_files import keep_original, located_original
 from gateway.images.passed_call import PassedCall
 from gateway.paid_ports import paid_ports
 
-_VALIDATION = parse(VALIDATION)
+_VALIDATION = parse(Check.processing)
 
 
 class Bill(Protocol):

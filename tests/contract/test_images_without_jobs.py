@@ -8,6 +8,7 @@ from cli.pictures.failed.format_jobs import to_json
 from common.domain.images.image import Image
 from common.domain.images.image_edit import delete_name
 from common.domain.images.rendition import AskedBy, ImageStatus
+from common.domain.jobs.job import Check
 from tests.support.builders import job, rendition_of
 from tests.support.image_stores import HOUR, RESULT
 
@@ -34,7 +35,7 @@ async def test_a_replacement_has_a_check_that_readers_do_not_see(images):
     assert (new.status, new.version, new.renditions) == (ImageStatus.UPLOADED, 1, ())
 
     check = await images.claim(new.id, HOUR)
-    assert check.is_check
+    assert check.task == Check()
     await images.complete(check.id, check.fence, replace(RESULT, color="#102030", thumbhash="abcd"))
 
     done = await images.get(new.id)

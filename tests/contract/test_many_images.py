@@ -186,7 +186,7 @@ async def test_update_skips_a_picture_that_changes_while_its_task_waits(world, m
     await world.beside_worker(run_tasks.TaskRunner(world.ports, report).run(pages()))
 
     assert (report.done, len(report.skipped)) == (0, 1)
-    assert NEW not in [job.work for job in await world.ports.catalog.all_jobs([image.id])]
+    assert NEW not in [job.task.processing for job in await world.ports.catalog.all_jobs([image.id])]
 
 
 @pytest.mark.parametrize("command", ["update", "remake"])

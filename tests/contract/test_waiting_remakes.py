@@ -33,7 +33,7 @@ async def waiting_remake(shelf, name="twin"):
     """Returns an image whose first rendition is to get the steps of a delayed one, and that one."""
     image = await shelf.stored()
     await shelf.add(image, name, C)
-    [twin] = [job for job in await shelf.images.all_jobs([image.id]) if job.work == C]
+    [twin] = [job for job in await shelf.images.all_jobs([image.id]) if job.task.processing == C]
     await shelf.images.release([await shelf.images.claim(twin.id, HOUR)], HOUR)
     await shelf.remake(image, A, C)
     return image, twin

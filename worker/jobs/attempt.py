@@ -10,8 +10,8 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, fields
 from pathlib import Path
 
-from common.domain.images.rendition import Result
-from common.domain.jobs.job import Job
+from common.domain.images.rendition import Remake, Result
+from common.domain.jobs.job import Check, Job
 from common.domain.jobs.report import Tally
 from common.observability.telemetry import IN_PROGRESS, QUEUE_SECONDS, log, stage
 from common.ports import Ports
@@ -114,7 +114,7 @@ class Attempt:
     async def _fetch(self, new_path: NewPath) -> _Inputs:
         files = self._image.files
         original = await files.source(self._job)
-        mark_ids = parse_cached(self._job.work).marks
+        mark_ids = parse_cached(self._job.task.processing).marks
         watermarks = [await files.mark(self._job, mark_id, new_path) for mark_id in mark_ids]
         return _Inputs(original, watermarks)
 
@@ -130,7 +130,12 @@ class Attempt:
                 target = new_path() if isinstance(inputs.original, Path) else ResultBuffer(new_path)
                 await files.share(renderer, job)  # decodes once for all of the image's jobs
                 rendered = await renderer.render(
-                    inputs.original, target, parse_cached(job.work), job.owner, inputs.watermarks, files.shared
+                    inputs.original,
+                    target,
+                    parse_cached(job.task.processing),
+                    job.owner,
+                    inputs.watermarks,
+                    files.shared,
                 )
 
         facts = {field.name: getattr(rendered, field.name) for field in fields(rendered)}
@@ -138,7 +143,7 @@ class Attempt:
         return _Picture(Result(key=job.result_key, **facts), content)
 
     async def _store(self, picture: _Picture) -> None:
-        if self._job.is_check:
+        if isinstance(self._job.task, Check):
             return  # the upload asked for no rendition, so the render has only checked its file
         with stage("put"):
             result = picture.result
@@ -148,7 +153,7 @@ class Attempt:
         """Completes the job's row. Returns None if nothing is left to announce."""
         job = self._job
         worker = self._worker
-        if job.rendition.remake:
+        if isinstance(job.task, Remake):
             await complete_remake(worker.ports, worker.tally, job, picture.result, worker.policy)  # announces itself
             return None
         return await complete_job(worker.ports, worker.tally, job, picture.result, self._completions)
@@ -190,13 +195,13 @@ class Attempt:
 
 def _measure_wait(job: Job) -> None:
     """Records how long a new job has waited in the queue."""
-    is_first_attempt = job.rendition.attempts == 1 and not (job.is_retried or job.last_error or job.rendition.remake)
-    if is_first_attempt:
+    is_first_attempt = job.rendition.attempts == 1 and not (job.is_retried or job.last_error)
+    if is_first_attempt and not isinstance(job.task, Remake):
         QUEUE_SECONDS.labels(job.priority).observe(job.age_seconds)
 
 
 def _log_completion(job: Job, result: Result) -> None:
-    size_bytes = 0 if job.is_check else result.size_bytes
+    size_bytes = 0 if isinstance(job.task, Check) else result.size_bytes
     log.info(
         "image completed",
         attempt=job.rendition.attempts,

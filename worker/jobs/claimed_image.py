@@ -106,7 +106,7 @@ class ClaimedImage:
         if len(self._unbegun) > 1:
             # A later version's step can't be parsed. That rendition's own attempt reports it.
             with suppress(InvalidProcessing):
-                self.files.unshared = [processing.parse(job.work) for job in self._unbegun]
+                self.files.unshared = [processing.parse(job.task.processing) for job in self._unbegun]
 
         self._slice_ends_at = now() + TIME_SLICE_SECONDS
         await self._announce(self._unbegun)

@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from common.domain.images.rendition import Result
+from common.domain.images.rendition import Remake, Result
 from common.domain.jobs.job import Job
 from common.ports.job_store import Completion, EndedJob, JobStore
 
@@ -87,7 +87,9 @@ class Completions:
 
 def _may_share_statement(job: Job) -> bool:
     """Whether completing the job affects no other rendition or image, and replaces no older result."""
-    return job.upload is not None and not (job.has_others or job.upload.replaces or job.rendition.remake)
+    if job.upload is None or job.upload.replaces:
+        return False
+    return not (job.has_others or isinstance(job.task, Remake))
 
 
 async def _wait_for_others(batch: _Batch, job: Job) -> None:

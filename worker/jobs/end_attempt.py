@@ -7,7 +7,7 @@ claim. The database refuses an old fence, so nothing changes then.
 import asyncio
 from datetime import timedelta
 
-from common.domain.images.rendition import Cause, DelayCode, Failure, Result
+from common.domain.images.rendition import Cause, DelayCode, Failure, Remake, Result
 from common.domain.jobs.job import Job, RetryPolicy
 from common.domain.jobs.report import Tally
 from common.errors import Unavailable
@@ -202,7 +202,7 @@ async def give_up(
 
 async def _fail(ports: Ports, tally: Tally, job: Job, failure: Failure, error: str | None) -> None:
     """Marks the job as failed, and sends its dead letter."""
-    if job.rendition.remake:
+    if isinstance(job.task, Remake):
         await fail_remake(ports, tally, job, failure)
         return
 

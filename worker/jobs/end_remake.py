@@ -8,12 +8,13 @@ common/domain/images/remake.py decides how the rows change. This module does the
 
 from collections.abc import Callable
 from contextlib import suppress
+from typing import cast
 
 from common.domain.ids import uuid7
 from common.domain.images.freeing import RenderLimits
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.remake import end_remake, swap_result
-from common.domain.images.rendition import Failure, FailureCode, Priority, Result
+from common.domain.images.rendition import Failure, FailureCode, Priority, Remake, Result
 from common.domain.jobs.job import Job
 from common.domain.jobs.report import Tally
 from common.domain.processings.processing import parse
@@ -157,8 +158,9 @@ async def _old_result_to_keep(ports: Ports, job: Job) -> Result | None:
     A person may have checked that all its faces are hidden, which nobody has done for the new picture.
     """
     rendition = job.rendition
-    is_repair = rendition.remake is not None and rendition.remake.name is None
-    if not (is_repair and rendition.result and parse(job.work).hides_faces):
+    remake = cast(Remake, job.task)
+    is_repair = remake.name is None
+    if not (is_repair and rendition.result and parse(remake.processing).hides_faces):
         return None
 
     try:
@@ -166,7 +168,7 @@ async def _old_result_to_keep(ports: Ports, job: Job) -> Result | None:
     except Unreadable as error:
         # The file may become readable again, so only the operator may replace it. The operator's repairs have a low
         # priority, and those that a request started have a high one.
-        if rendition.remake and rendition.remake.priority is Priority.HIGH:
+        if remake.priority is Priority.HIGH:
             await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
             detail = "The picture with hidden faces is unreadable. `image-processor verify --repair` replaces it."
             raise PictureRefused(FailureCode.ATTEMPTS_EXHAUSTED, detail) from error
@@ -177,10 +179,12 @@ async def _old_result_to_keep(ports: Ports, job: Job) -> Result | None:
 async def _may_free_old_picture(ports: Ports, job: Job, today: RenderLimits) -> bool:
     """Whether the old picture could be made again, so that its file needn't be kept."""
     # The render has just shown that the original is whole, and that this worker can run the new steps.
-    has_face_models = parse(job.work).needs_faces
+    has_face_models = parse(job.task.processing).needs_faces
     if _keeps_steps(job):
         return True
-    return await can_be_made_again(ports, job.original, job.rendition, job.work, today, has_face_models=has_face_models)
+    return await can_be_made_again(
+        ports, job.original, job.rendition, job.task.processing, today, has_face_models=has_face_models
+    )
 
 
 async def _lost_result_with_new_steps(ports: Ports, job: Job) -> Result | None:
@@ -189,14 +193,14 @@ async def _lost_result_with_new_steps(ports: Ports, job: Job) -> Result | None:
         return None
 
     edit = await read_all_jobs(ports, job)
-    other = edit.with_processing(job.work) if edit else None
+    other = edit.with_processing(job.task.processing) if edit else None
     if other and await is_lost(ports, other.rendition):
         return other.rendition.result
     return None
 
 
 def _keeps_steps(job: Job) -> bool:
-    return job.work == job.rendition.processing
+    return job.task.processing == job.rendition.processing
 
 
 async def _duplicate(ports: Ports, picture: Result, key: str) -> None:

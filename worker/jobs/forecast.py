@@ -98,4 +98,4 @@ class Forecast:
 
 
 def _kind_of(job: Job) -> _Kind:
-    return _Kind(job.original.content_type, job.work.translate(_WITHOUT_NUMBERS), job.has_others)
+    return _Kind(job.original.content_type, job.task.processing.translate(_WITHOUT_NUMBERS), job.has_others)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from common.domain.images.remake import changes_steps, has_to_wait
-from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode
+from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode, Remake
 from common.domain.jobs.job import FILE_DENIED, Job, RetryPolicy
 from common.domain.jobs.report import Tally
 from common.errors import Archived, PassedOn, Unreadable
@@ -78,7 +78,7 @@ async def wait_for_readable(
     picture, unless it brings new steps and the file is only unreadable.
     """
     is_unreadable = isinstance(error, Unreadable)
-    edit = await read_all_jobs(ports, job) if job.rendition.remake else None
+    edit = await read_all_jobs(ports, job) if isinstance(job.task, Remake) else None
     should_wait = edit is None or (is_unreadable and changes_steps(edit, job))
 
     if should_wait:
@@ -94,7 +94,7 @@ async def _may_wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool
     if not retry.waits_for_files or _waited(job, DelayCode.MISSING_FILE) >= MAX_WAIT:
         return False
 
-    edit = await read_all_jobs(ports, job) if job.rendition.remake else None
+    edit = await read_all_jobs(ports, job) if isinstance(job.task, Remake) else None
     if edit:
         return changes_steps(edit, job)
     return job.rendition.asked_by is not AskedBy.LINK

@@ -18,6 +18,7 @@ from uuid import UUID
 from cli.pictures.renditions.add_to_all import ORIGIN_UNREACHABLE
 from cli.pictures.renditions.report import Report
 from cli.pictures.renditions.task import ImageChanged, Task, job_of, watermarks_of
+from common.domain.images.rendition import Remake
 from common.domain.jobs.job import FILE_DENIED, AttemptError, Job
 from common.errors import (
     Archived,
@@ -162,7 +163,7 @@ class TaskRunner:
             return await read_object(self._ports.blobs, Bucket.RAW, task.start)
         except RemakePending:
             jobs = await self._ports.catalog.all_jobs([task.image.id])
-            if any(job.rendition.remake and job.denied_since for job in jobs):
+            if any(isinstance(job.task, Remake) and job.denied_since for job in jobs):
                 raise FileLost(FILE_DENIED) from None
             await self._check_readable(task, jobs)
             raise

@@ -6,7 +6,7 @@ from typing import Any
 from uuid import UUID
 
 from common.domain.images.image import Upload
-from common.domain.images.rendition import Rendition, Result
+from common.domain.images.rendition import Remake, Rendition, Result
 from common.domain.jobs.job import Job, processings_by_name
 from common.domain.processings.processing import parse
 
@@ -68,6 +68,6 @@ def watermarks_of(task: Task, jobs: Sequence[Job]) -> set[UUID]:
     processings = [task.processing]
     for job in jobs:
         is_tasks_job = task.old is not None and task.old.id == job.id
-        if job.rendition.remake and (job.rendition.is_first or is_tasks_job):
-            processings.append(job.work)
+        if isinstance(job.task, Remake) and (job.rendition.is_first or is_tasks_job):
+            processings.append(job.task.processing)
     return {mark for text in processings if text for mark in parse(text, keeps_unknown=True).marks}

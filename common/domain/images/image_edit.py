@@ -21,7 +21,7 @@ from common.domain.events.event import EventType
 from common.domain.images.deletion import Deletion
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.rendition import AskedBy, Rendition, Result
-from common.domain.jobs.job import Job, JobState, processings_by_name
+from common.domain.jobs.job import Check, Job, JobState, processings_by_name
 from common.domain.visibility.hiding import first_processings_of
 from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
 
@@ -72,7 +72,7 @@ class ImageEdit:
     @property
     def has_content(self) -> bool:
         """Whether the upload asked for a rendition, so that the image has a first job with a picture to make."""
-        return self.image_id in self.jobs and not self.first.is_check
+        return self.image_id in self.jobs and not isinstance(self.first.task, Check)
 
     @property
     def first(self) -> Job:
@@ -222,7 +222,7 @@ def _reserve_old_picture(edit: ImageEdit, job: Job) -> None:
     result = job.rendition.result
     if remake is None or result is None:
         return
-    has_new_steps = job.work != job.rendition.processing
+    has_new_steps = job.task.processing != job.rendition.processing
     if has_new_steps and edit.names_of(job) == [remake.name]:
         edit.more_bytes = result.size_bytes
         edit.change(job, remake=replace(remake, reserved_bytes=remake.reserved_bytes + result.size_bytes))
@@ -278,5 +278,5 @@ def cancel_remake_of(edit: ImageEdit, name: str, unless: str | None = None) -> N
     for job in list(edit.jobs.values()):
         rendition = job.rendition
         is_for_name = rendition.remake is not None and rendition.remake.name == name
-        if is_for_name and job.work not in (rendition.processing, unless):
+        if is_for_name and job.task.processing not in (rendition.processing, unless):
             edit.change(job, remake=None, updated_at=rendition.updated_at)

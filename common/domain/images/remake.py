@@ -17,7 +17,7 @@ may have the same steps, so `thumb` would then share job 1.
 A remake has three stages. The functions here only change an `ImageEdit`, which the caller stores.
 
 1. `request_remake` or `request_repair` records the remake in the job, and queues it. Readers still get the old picture.
-2. A worker claims the job, and renders the remake's steps (`Job.work`). The job keeps its own (`Rendition.processing`).
+2. A worker claims the job, and renders the remake's steps (`Job.task`). The job keeps its own (`Rendition.processing`).
 3. `swap_result` changes the name's steps and picture at once. After a failure, `end_remake` leaves both as they are.
 """
 
@@ -31,7 +31,7 @@ from common.domain.events.event import EventType
 from common.domain.ids import uuid7
 from common.domain.images.image_edit import ImageEdit, cancel_remake_of
 from common.domain.images.rendition import AskedBy, Failure, ImageStatus, Priority, Remake, Rendition, Result
-from common.domain.jobs.job import THROTTLED_FOR, Job, new_job
+from common.domain.jobs.job import THROTTLED_FOR, Check, Job, new_job
 from common.domain.steps import Hidden
 from common.domain.visibility.hiding import hidden_by, hiding_steps
 from common.errors import ImageTrashed, PictureRefused, RateLimited, RemakePending, TooManyRenditions, Unavailable
@@ -81,7 +81,7 @@ def request_remake(
     if job is None:
         return
     if keeps_steps:
-        waits_for_new_steps = job.rendition.is_remaking(name) and job.work != job.rendition.processing
+        waits_for_new_steps = job.rendition.is_remaking(name) and job.task.processing != job.rendition.processing
         if waits_for_new_steps:
             return
         requested = requested.changed(processing=job.rendition.processing)
@@ -113,7 +113,7 @@ def _check_room_for_old_picture(edit: ImageEdit, job: Job, new_steps: str, max_r
     """Raises TooManyRenditions if the image can't hold both the new picture and an old one that has to stay."""
     if edit.with_processing(new_steps):
         return
-    count = sum(not each.is_check for each in edit.jobs.values())
+    count = sum(not isinstance(each.task, Check) for each in edit.jobs.values())
     # Hidden faces can't be made again with certainty, so such a picture is kept for the links that show it.
     old_picture_stays = len(edit.names_of(job)) > 1 or _hides_faces(job)
     if old_picture_stays:
@@ -158,7 +158,7 @@ def changes_steps(edit: ImageEdit, job: Job) -> bool:
     if rendition.remake is None:
         return False
     becomes_content = edit.is_content(rendition.remake.name) and not rendition.is_first
-    return job.work != rendition.processing or becomes_content
+    return job.task.processing != rendition.processing or becomes_content
 
 
 def request_repair(edit: ImageEdit, lost: Rendition, *, is_request: bool, is_for_link: bool) -> None:
@@ -196,7 +196,7 @@ def end_remake(edit: ImageEdit, claimed: Job, failure: Failure | None = None) ->
     job = edit.jobs.get(claimed.id)
     if job is None or job.rendition.remake is None:
         return None
-    if job.fence != claimed.fence or job.work != claimed.work:
+    if job.fence != claimed.fence or job.task.processing != claimed.task.processing:
         return None
     return edit.change(job, remake=None, remake_failure=failure)
 
@@ -224,12 +224,12 @@ def swap_result(
     job = end_remake(edit, claimed)
     if job is None:
         return
-    name = cast(Remake, claimed.rendition.remake).name
+    name = cast(Remake, claimed.task).name
     if name is None:  # a repair
         _take_picture(edit, job, result, instead_of=job)
         return
 
-    remade = _Remade(name, claimed.work, result, job, claimed)
+    remade = _Remade(name, claimed.task.processing, result, job, claimed)
     id_for_picture, id_for_old_content = new_ids
     if remade.steps == job.rendition.processing:
         _swap_with_same_steps(edit, remade, id_for_old_content)

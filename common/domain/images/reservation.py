@@ -25,7 +25,7 @@ def reserve(edit: ImageEdit, expected_bytes: int, today: RenderLimits) -> None:
         counted_before = 0 if old.rendition.failure else _estimate(old, today)
         edit.more_bytes = expected_bytes - counted_before
         return
-    if job.work == rendition.processing:
+    if job.task.processing == rendition.processing:
         return
 
     is_freed = _frees_old_picture(edit, job, rendition.remake.name, today)
@@ -44,7 +44,7 @@ def _frees_old_picture(edit: ImageEdit, job: Job, name: str | None, today: Rende
         return False
     if old.is_first and not edit.is_content(name):
         return False
-    if not may_be_freed(old.processing, job.work, has_face_models=parse(job.work).needs_faces):
+    if not may_be_freed(old.processing, job.task.processing, has_face_models=parse(job.task.processing).needs_faces):
         return False
     return is_within_limits(job.original, old, today)
 

@@ -11,7 +11,7 @@ from enum import Enum
 from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_freed
 from common.domain.images.image_edit import ImageEdit, check_room
 from common.domain.images.rendition import AskedBy, Rendition
-from common.domain.jobs.job import Job
+from common.domain.jobs.job import Check, Job
 from common.errors import TooManyRenditions
 
 
@@ -50,7 +50,7 @@ def pictures_to_free(edit: ImageEdit, request: RoomRequest) -> list[Job]:
         return []
     if request.name is not None and request.name not in edit.names:
         check_room(len(edit.names), request.max_renditions)
-    jobs = [job for job in edit.jobs.values() if not job.is_check]
+    jobs = [job for job in edit.jobs.values() if not isinstance(job.task, Check)]
     excess = len(jobs) + 1 - request.max_renditions
     exists_already = edit.with_processing(request.rendition.processing) is not None
     if excess <= 0 or exists_already:

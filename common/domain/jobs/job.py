@@ -1,4 +1,4 @@
-"""A *job* is the work of making one rendition. This module has its states, and the rules for trying it again.
+"""A *job* is the work of making one rendition. This module has its states, its tasks, and the rules for retries.
 
 A worker *claims* a job for a limited time, its *lease*, and then makes one *attempt*. Each claim raises the job's
 *fence*, a number by which the database refuses the writes of a worker whose claim is out of date.
@@ -23,7 +23,7 @@ from common.domain.images.image import (
     Upload,
     readability_checks,
 )
-from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition, Result
+from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Remake, Rendition, Result
 
 # A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many
 # reasons.
@@ -36,8 +36,6 @@ LEASE_ENDED = Cause(DelayCode.WORKER_LOST, "The worker died or lost its connecti
 FILE_DENIED = (
     "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
 )
-# The processing of a check (see `readability_checks`). It decodes all frames, and encodes nearly nothing.
-VALIDATION = "resize:32x32:down|format:webp"
 # More doublings of a delay could overflow a timedelta.
 _MAX_DOUBLINGS = 30
 RENDITION_FIELDS = frozenset(each.name for each in fields(Rendition))
@@ -63,6 +61,23 @@ class JobState(StrEnum):
     RUNNING = "running"  # a worker has it until it is due
     DELAYED = "delayed"  # pauses until it is due
     FAILING = "failing"  # has failed, but the broker hasn't confirmed its dead letter
+
+
+@dataclass(frozen=True, slots=True)
+class Render:
+    """The task of making a rendition's first picture."""
+
+    processing: str
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """The task of proving that a replacement without renditions can be read. See `readability_checks`."""
+
+    processing = "resize:32x32:down|format:webp"  # decodes all frames, and encodes nearly nothing
+
+
+Task = Render | Remake | Check
 
 
 class Account(NamedTuple):
@@ -141,6 +156,14 @@ class Job:
         return self.rendition.owner
 
     @property
+    def task(self) -> Task:
+        if self.rendition.remake:
+            return self.rendition.remake
+        if self.rendition.processing == NO_PROCESSING:
+            return Check()
+        return Render(self.rendition.processing)
+
+    @property
     def has_outcome(self) -> bool:
         """Whether the job has completed or failed, so that no worker will claim it."""
         return self.state in (None, JobState.FAILING)
@@ -157,19 +180,6 @@ class Job:
             return None
         return Image.of(self.upload, [self.rendition], self.priority, self.created_at)
 
-    @property
-    def is_check(self) -> bool:
-        """Whether this only proves that a replacement without renditions can be read. See `readability_checks`."""
-        return self.rendition.processing == NO_PROCESSING
-
-    @property
-    def work(self) -> str:
-        """The processing that a worker carries out."""
-        if self.is_check:
-            return VALIDATION
-        remake = self.rendition.remake
-        return remake.processing if remake else self.rendition.processing
-
     def may_be_retried(self, now: datetime) -> bool:
         return self.rendition.status is ImageStatus.FAILED and not self.is_throttled(now)
 
@@ -180,8 +190,8 @@ class Job:
     @property
     def queue(self) -> Priority:
         """The queue that the job's message goes to."""
-        remake = self.rendition.remake
-        return remake.priority if remake else self.priority
+        task = self.task
+        return task.priority if isinstance(task, Remake) else self.priority
 
     @property
     def age_seconds(self) -> float:
@@ -204,8 +214,8 @@ class Job:
 
     @property
     def account(self) -> Account:
-        remake = self.rendition.remake
-        is_linked = remake.is_for_link if remake else self.rendition.asked_by is AskedBy.LINK
+        task = self.task
+        is_linked = task.is_for_link if isinstance(task, Remake) else self.rendition.asked_by is AskedBy.LINK
         return Account(self.owner, is_linked)
 
     @property
@@ -265,7 +275,7 @@ def processings_by_name(upload: Upload, jobs: Iterable[Job]) -> dict[str, str]:
     """Returns the processing of each name. If the upload gave no names, `default` means its first rendition."""
     if upload.names:
         return upload.names
-    first = next((job for job in jobs if job.rendition.is_first and not job.is_check), None)
+    first = next((job for job in jobs if job.rendition.is_first and not isinstance(job.task, Check)), None)
     return {DEFAULT_NAME: first.rendition.processing} if first else {}
 
 

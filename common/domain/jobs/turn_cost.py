@@ -23,7 +23,7 @@ def estimated_seconds(job: Job) -> float:
     """Returns about how long the job keeps a worker busy."""
     original = job.original
     rendering = _cached_render_seconds(
-        job.work, original.content_type, (original.width, original.height), original.frames
+        job.task.processing, original.content_type, (original.width, original.height), original.frames
     )
     return OVERHEAD_SECONDS + original.size_bytes / FETCHED_BYTES_PER_SECOND + rendering
 

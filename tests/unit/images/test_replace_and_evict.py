@@ -8,7 +8,7 @@ import pytest
 from cli.pictures.failed.find_jobs import find_jobs
 from common.domain.images.image import Image, OriginCopy, Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.jobs.job import VALIDATION
+from common.domain.jobs.job import Check
 from common.domain.processings.processing import parse
 from common.errors import IdempotencyMismatch
 from common.formats import Limits
@@ -58,7 +58,7 @@ async def test_a_worker_reads_a_replacement_and_stores_no_picture(world, monkeyp
         await world.work()
         assert changed.is_set()
 
-    assert rendered == [parse(VALIDATION)]
+    assert rendered == [parse(Check.processing)]
     assert [(await world.cache.get(each.id)).key for each in (old, new)] == [None, "a"]
     assert set(world.blobs.objects) == {(Bucket.RAW, each.raw_key) for each in (old, new)}
     await assert_nothing_to_sweep(world)

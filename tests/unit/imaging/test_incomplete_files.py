@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.domain.jobs.job import VALIDATION
+from common.domain.jobs.job import Check
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from tests.support.hostile_files import riff_chunk, tiff, webp, webp_canvas, webp_frame, webp_picture
@@ -121,9 +121,9 @@ def test_frames_that_are_missing_are_missed(tmp_path: Path) -> None:
 
 def test_validating_a_replacement_reads_the_last_frame(tmp_path):
     whole = _saved("PNG", 3)
-    assert render(tmp_path, whole, VALIDATION)[0].thumbhash
+    assert render(tmp_path, whole, Check.processing)[0].thumbhash
     last = whole.rindex(b"fdAT")
     (length,) = struct.unpack_from(">I", whole, last - 4)
     damaged = whole[: last - 4] + chunk(b"fdAT", whole[last + 4 : last + 8] + bytes(length - 4)) + chunk(b"IEND")
     render(tmp_path, damaged, "format:jpeg")
-    refusal(tmp_path, damaged, VALIDATION)
+    refusal(tmp_path, damaged, Check.processing)

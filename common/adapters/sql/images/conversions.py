@@ -26,7 +26,7 @@ from common.domain.images.rendition import (
     Rendition,
     Result,
 )
-from common.domain.jobs.job import AttemptError, Job, JobState
+from common.domain.jobs.job import AttemptError, Check, Job, JobState
 
 # The fields whose columns have the same name and need no conversion.
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name in IMAGES.c and name not in ("names", "tags", "frames")]
@@ -145,7 +145,7 @@ def new_rendition_row(job: Job, image_version: int, *, by_source: bool = False) 
         **{name: getattr(job, name) for name in _OF_JOB},
         "asked_by": rendition.asked_by,
         "priority": job.priority,
-        "is_check": job.is_check,
+        "is_check": isinstance(job.task, Check),
         "by_source": by_source,
         "reserved_bytes": rendition.expected_bytes,
         "state": JobState.NEW,
