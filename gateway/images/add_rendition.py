@@ -201,7 +201,7 @@ async def add_rendition(
     )
     is_taken_over = name is not None and job.rendition.asked_by is AskedBy.LINK
     if is_taken_over:
-        job = job.changed(asked_by=AskedBy.NAME)
+        job = replace(job, rendition=replace(job.rendition, asked_by=AskedBy.NAME))
     # A link's picture may have shared the message of other links.
     if job.id == requested.id or is_retried or (is_taken_over and not job.rendition.attempts):
         await publish(ports, job, policy.stale_after)

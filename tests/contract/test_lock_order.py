@@ -21,7 +21,7 @@ from common.domain.images.rendition import AskedBy
 from common.domain.jobs.job import Job
 from common.errors import FileHidden, InvalidParameter, KeyTaken, Unavailable
 from tests.contract.keyed_images import TWO, end, new, on_postgres
-from tests.support.builders import rendition_of
+from tests.support.builders import rendition_of, with_rendition
 from tests.support.image_stores import FAILURE, HOUR, RESULT
 
 SEEDS = int(os.environ.get("LOCK_SEEDS", "1"))
@@ -109,7 +109,7 @@ def changes_of(images, rows):
         return lambda: images.take_down(HiddenFile.of(picture.image, datetime.now(UTC)))
 
     def claim_image():
-        return images.claim_others(rows.cat.waiting.changed(id=rows.cat.failed.id), HOUR)
+        return images.claim_others(with_rendition(rows.cat.waiting, id=rows.cat.failed.id), HOUR)
 
     placeholders = {each.image.id: (True, PLACEHOLDER) for each in rows.pictures}
     return {

@@ -12,7 +12,7 @@ from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.jobs.job import Job, jobs_of
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.catalog import ListFilter
-from tests.support.builders import cause, image, image_of, rendition_of, several
+from tests.support.builders import cause, image, image_of, rendition_of, several, with_rendition
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due, due_deletions
 from tests.support.stores import AllStores
 
@@ -97,7 +97,7 @@ async def test_a_claim_that_was_not_used_costs_no_attempt(images: AllStores) -> 
     [other] = await images.claim_others(await claimed(images, upload), HOUR)
     assert await images.release([replace(other, fence=other.fence + 1)]) == []
 
-    (released,) = await images.release([other.changed(id=uuid7()), other])
+    (released,) = await images.release([with_rendition(other, id=uuid7()), other])
 
     assert (released.rendition.status, released.rendition.attempts, released.outages) == (QUEUED, 0, 0)
     assert [row.id for row in await due(images)] == [other.id]

@@ -12,7 +12,7 @@ from common.domain.images.rendition import AskedBy, Failure, FailureCode
 from common.domain.jobs.job_selection import JobSelection
 from common.errors import QuotaExceeded
 from gateway.overview import read_overview
-from tests.support.builders import rendition_of, several
+from tests.support.builders import rendition_of, several, with_rendition
 from tests.support.gateway import ADMIN, ALICE, BOB, running, slug
 from tests.support.image_stores import HOUR, RESULT
 
@@ -141,7 +141,7 @@ async def test_without_a_body_all_are_retried_in_one_write_and_readers_see_it(wo
 async def test_the_command_finds_a_links_failure_by_either_id(world, images):
     image = await ended(images, None)
     await ended(images, "time-limit")
-    linked = rendition_of(await images.job(image.id), "mirror").changed(asked_by=AskedBy.LINK)
+    linked = with_rendition(rendition_of(await images.job(image.id), "mirror"), asked_by=AskedBy.LINK)
     await images.add_rendition(linked, None, HOUR, 5)
     await end(images, linked.id, "time-limit")
 

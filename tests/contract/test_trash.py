@@ -28,7 +28,7 @@ from tests.contract.keyed_images import (
     replacing,
 )
 from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
-from tests.support.builders import rendition_of
+from tests.support.builders import rendition_of, with_rendition
 from tests.support.image_stores import HOUR
 
 
@@ -263,7 +263,7 @@ async def test_a_trashed_image_has_no_renditions_for_links_and_gets_none(images)
 
     assert [await images.rendition(image.id, each) for each in TWO] == [None, None]
     assert await images.add_rendition(named, "own", HOUR, 10) is None
-    assert await images.add_rendition(named.changed(asked_by=AskedBy.LINK), None, HOUR, 10) is None
+    assert await images.add_rendition(with_rendition(named, asked_by=AskedBy.LINK), None, HOUR, 10) is None
     await change(images, image, RESTORE)
     assert [(await images.rendition(image.id, each)).processing for each in TWO] == list(TWO)
 

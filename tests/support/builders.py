@@ -1,5 +1,6 @@
 """Domain values for tests, each with a sensible default for what the test does not care about."""
 
+from dataclasses import fields, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -7,7 +8,9 @@ from common.domain.ids import uuid7
 from common.domain.images.image import UPLOAD_FIELDS, Image, Priority, Upload
 from common.domain.images.key_state import holding
 from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode, ImageStatus, Rendition
-from common.domain.jobs.job import RENDITION_FIELDS, AttemptError, Job
+from common.domain.jobs.job import AttemptError, Job
+
+RENDITION_FIELDS = {each.name for each in fields(Rendition)}
 
 
 def job(**changes: Any) -> Job:
@@ -39,6 +42,11 @@ def job(**changes: Any) -> Job:
     return Job(**own, rendition=rendition, original=upload.original, upload=upload)
 
 
+def with_rendition(old: Job, **changes: Any) -> Job:
+    """Returns the job with other values in its rendition."""
+    return replace(old, rendition=replace(old.rendition, **changes))
+
+
 def image_of(jobs: list[Job]) -> Image:
     """Returns the image of these jobs, which must begin with its first one."""
     first = jobs[0]
@@ -59,7 +67,7 @@ def several(*processings: str, **changes: Any) -> Image:
     """A new upload with a rendition of each processing; their names are `a`, `b` and so on."""
     names = dict(zip("abcdefgh", processings, strict=False))
     first = job(processing=processings[0], names=names, **changes)
-    return image_of([first, *(first.changed(id=uuid7(), processing=each) for each in processings[1:])])
+    return image_of([first, *(with_rendition(first, id=uuid7(), processing=each) for each in processings[1:])])
 
 
 def failed_image(**changes: Any) -> Job:

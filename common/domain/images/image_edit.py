@@ -14,7 +14,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime
-from typing import Any
 from uuid import UUID
 
 from common.domain.events.event import EventType
@@ -33,7 +32,6 @@ class ImageEdit:
         upload: The upload after the change. The jobs' own `upload` fields aren't updated.
         before: The jobs before the change, by their ids.
         jobs: The jobs after the change.
-        queued: The job that needs a message, if any.
         events: The events to publish, each with the id of its image or job.
         more_bytes: The room that the change needs in the owner's quota.
         deleted: The ids of dropped jobs whose files are deleted within seconds, instead of being `retired`.
@@ -52,7 +50,7 @@ class ImageEdit:
         self._priority = priority
         self._created_at = created_at
         self.now = now
-        self.queued: Job | None = None
+        self._queued_id: UUID | None = None
         self.events: list[tuple[EventType, UUID]] = []
         self.more_bytes = 0
         self.deleted: set[UUID] = set()
@@ -68,6 +66,11 @@ class ImageEdit:
     @property
     def has_changed(self) -> bool:
         return self.upload is not self.upload_before or self.jobs != self.before
+
+    @property
+    def queued(self) -> Job | None:
+        """The job that needs a message, if any."""
+        return self.jobs.get(self._queued_id) if self._queued_id else None
 
     @property
     def has_content(self) -> bool:
@@ -124,40 +127,43 @@ class ImageEdit:
     def names_of(self, job: Job) -> list[str]:
         return [name for name, processing in self.names.items() if processing == job.rendition.processing]
 
-    def change(self, job: Job, **changes: Any) -> Job:
-        """Changes fields of the job or its rendition, and returns the changed job.
+    def put(self, rendition: Rendition) -> None:
+        """Replaces the rendition that has this id, and leaves its version and time as they are given."""
+        job = self.jobs[rendition.id]
+        ends_remake = job.rendition.remake is not None and rendition.remake is None
+        self.jobs[job.id] = replace(job, rendition=rendition, state=None if ends_remake else job.state)
 
-        The rendition's version grows by one, unless `changes` sets it.
-        """
-        current = self.jobs[job.id]
-        next_version = {"version": current.rendition.version + 1, "updated_at": self.now}
-        self.jobs[job.id] = current.changed(**next_version | changes)
-        return self.jobs[job.id]
+    def change(self, rendition: Rendition) -> Rendition:
+        """Replaces the rendition that has this id, and returns it with its next version."""
+        changed = replace(rendition, version=rendition.version + 1, updated_at=self.now)
+        self.put(changed)
+        return changed
 
-    def change_upload(self, **changes: Any) -> None:
-        """Changes fields of the upload. Its `own_version` grows by one, unless `changes` sets it."""
-        new_version: dict[str, Any] = {"own_version": self.upload.own_version + 1, "changed_at": self.now}
-        self.upload = replace(self.upload, **(new_version | changes))
+    def change_upload(self, upload: Upload) -> None:
+        """Replaces the upload, and gives it its next version."""
+        self.upload = replace(upload, own_version=upload.own_version + 1, changed_at=self.now)
 
-    def set_name(self, name: str, processing: str | None, **changes: Any) -> None:
-        """Points the name at a processing, or removes it for None. `changes` are further changes of the upload."""
+    def set_name(self, name: str, processing: str | None) -> None:
+        """Points the name at a processing, or removes it for None."""
         names = dict(self.names)
         if processing:
             names[name] = processing
         else:
             names.pop(name, None)
         with self._invalidating_paths():
-            self.change_upload(names=names, **changes)
+            self.change_upload(replace(self.upload, names=names))
 
-    def queue(self, job: Job, **changes: Any) -> None:
-        """Changes the job, and queues it for a fresh series of attempts.
+    def queue(self, rendition: Rendition) -> None:
+        """Changes the rendition, and queues its job for a fresh series of attempts.
 
         The fence is raised, so that a worker that still runs the job can't store its result. A higher fence also tells
         a later deletion that several attempts may have left files.
         """
-        reset_counters = {"attempts": 0, "outages": 0, "crashes": 0, "remake_failure": None, "delay": None}
         with self._invalidating_paths():
-            self.queued = self.change(job, state=JobState.OFFERED, fence=job.fence + 1, **reset_counters, **changes)
+            self.change(replace(rendition, attempts=0, remake_failure=None, delay=None))
+        job = self.jobs[rendition.id]
+        self.jobs[job.id] = replace(job, state=JobState.OFFERED, fence=job.fence + 1, outages=0, crashes=0)
+        self._queued_id = job.id
 
     @contextmanager
     def _invalidating_paths(self) -> Iterator[None]:
@@ -175,8 +181,8 @@ class ImageEdit:
         The image's version is the sum of the upload's and the listed jobs' versions. So the job's version is added to
         the upload's, or the image's version would go back.
         """
-        unlisted = self.change(job, asked_by=AskedBy.LINK)
-        self.change_upload(own_version=self.upload.own_version + unlisted.rendition.version)
+        unlisted = self.change(replace(job.rendition, asked_by=AskedBy.LINK))
+        self.upload = replace(self.upload, own_version=self.upload.own_version + unlisted.version, changed_at=self.now)
         if may_free:
             self.free(job)
 
@@ -207,10 +213,12 @@ def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None
     steps_for_content = rendition.processing if edit.is_content(name) else None
     cancel_remake_of(edit, name, unless=steps_for_content)
     if rendition.asked_by is AskedBy.LINK:  # the image lists the job from now on
-        edit.change(job, asked_by=AskedBy.NAME, version=rendition.version, updated_at=rendition.updated_at)
+        edit.put(replace(edit.jobs[rendition.id].rendition, asked_by=AskedBy.NAME, version=rendition.version))
     if edit.names.get(name) != rendition.processing:
-        _reserve_old_picture(edit, job)
-        edit.set_name(name, rendition.processing, changed_at=edit.upload.changed_at)
+        _reserve_old_picture(edit, edit.jobs[rendition.id])
+        changed_at = edit.upload.changed_at
+        edit.set_name(name, rendition.processing)
+        edit.upload = replace(edit.upload, changed_at=changed_at)
 
 
 def _reserve_old_picture(edit: ImageEdit, job: Job) -> None:
@@ -225,7 +233,8 @@ def _reserve_old_picture(edit: ImageEdit, job: Job) -> None:
     has_new_steps = job.task.processing != job.rendition.processing
     if has_new_steps and edit.names_of(job) == [remake.name]:
         edit.more_bytes = result.size_bytes
-        edit.change(job, remake=replace(remake, reserved_bytes=remake.reserved_bytes + result.size_bytes))
+        remake = replace(remake, reserved_bytes=remake.reserved_bytes + result.size_bytes)
+        edit.change(replace(job.rendition, remake=remake))
 
 
 def delete_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
@@ -279,4 +288,4 @@ def cancel_remake_of(edit: ImageEdit, name: str, unless: str | None = None) -> N
         rendition = job.rendition
         is_for_name = rendition.remake is not None and rendition.remake.name == name
         if is_for_name and job.task.processing not in (rendition.processing, unless):
-            edit.change(job, remake=None, updated_at=rendition.updated_at)
+            edit.put(replace(rendition, remake=None, version=rendition.version + 1))

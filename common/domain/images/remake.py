@@ -40,8 +40,6 @@ from common.errors import ImageTrashed, PictureRefused, RateLimited, RemakePendi
 KEEP_RETIRED_FOR = timedelta(hours=1)
 # Clients' requests can start a rendition's repair at most this often.
 REPAIR_EVERY = timedelta(minutes=10)
-# The changes with which a job that has no picture yet starts over.
-_RESTART_CHANGES = {"status": ImageStatus.QUEUED, "failure": None, "is_legacy": False}
 
 
 class _Remade(NamedTuple):
@@ -80,22 +78,23 @@ def request_remake(
     job = edit.named(name)
     if job is None:
         return
+    wanted = requested.rendition
     if keeps_steps:
         waits_for_new_steps = job.rendition.is_remaking(name) and job.task.processing != job.rendition.processing
         if waits_for_new_steps:
             return
-        requested = requested.changed(processing=job.rendition.processing)
+        wanted = replace(wanted, processing=job.rendition.processing)
     if job.is_throttled(edit.now):
         wait_seconds = int(THROTTLED_FOR.total_seconds())
         raise RateLimited(limit=1, window_seconds=wait_seconds, reset_seconds=wait_seconds)
     if job.rendition.result is None:
-        _restart_with_new_steps(edit, job, name, requested.rendition)
+        _restart_with_new_steps(edit, job, name, wanted)
         return
 
-    steps = requested.rendition.processing
     _check_no_other_remake(edit, job, name)
-    _check_room_for_old_picture(edit, job, steps, max_renditions)
-    edit.queue(job, remake=Remake(processing=steps, name=name, priority=requested.priority))
+    _check_room_for_old_picture(edit, job, wanted.processing, max_renditions)
+    remake = Remake(processing=wanted.processing, name=name, priority=requested.priority)
+    edit.queue(replace(job.rendition, remake=remake))
 
 
 def _restart_with_new_steps(edit: ImageEdit, job: Job, name: str, requested: Rendition) -> None:
@@ -106,7 +105,11 @@ def _restart_with_new_steps(edit: ImageEdit, job: Job, name: str, requested: Ren
     if has_other_names or edit.with_processing(requested.processing):
         return
     edit.set_name(name, requested.processing)
-    edit.queue(job, processing=requested.processing, expected_bytes=requested.expected_bytes, **_RESTART_CHANGES)
+    _restart(edit, replace(job.rendition, expected_bytes=requested.expected_bytes), requested.processing)
+
+
+def _restart(edit: ImageEdit, rendition: Rendition, steps: str) -> None:
+    edit.queue(replace(rendition, processing=steps, status=ImageStatus.QUEUED, failure=None, is_legacy=False))
 
 
 def _check_room_for_old_picture(edit: ImageEdit, job: Job, new_steps: str, max_renditions: int) -> None:
@@ -139,11 +142,12 @@ def request_content(edit: ImageEdit, name: str, priority: Priority) -> None:
 
     if edit.first.rendition.result:
         _check_no_other_remake(edit, edit.first, name)
-        edit.queue(edit.first, remake=Remake(processing=rendition.processing, name=name, priority=priority))
+        remake = Remake(processing=rendition.processing, name=name, priority=priority)
+        edit.queue(replace(edit.first.rendition, remake=remake))
     elif rendition.result is None and not edit.names_of(edit.first):
         # Neither job has a picture, and no name needs the first job's steps, so the first job takes over.
         edit.drop(job)
-        edit.queue(edit.first, processing=rendition.processing, **_RESTART_CHANGES)
+        _restart(edit, edit.first.rendition, rendition.processing)
 
 
 def _check_no_other_remake(edit: ImageEdit, job: Job, name: str) -> None:
@@ -174,7 +178,7 @@ def request_repair(edit: ImageEdit, lost: Rendition, *, is_request: bool, is_for
     remake = pending or Remake(processing=job.rendition.processing, priority=Priority.LOW)
     if not is_request:
         if pending is None:
-            edit.queue(job, remake=remake)
+            edit.queue(replace(job.rendition, remake=remake))
         return
 
     was_asked_recently = job.repair_asked_at is not None and edit.now - job.repair_asked_at < REPAIR_EVERY
@@ -185,7 +189,8 @@ def request_repair(edit: ImageEdit, lost: Rendition, *, is_request: bool, is_for
             "object store", "a result is lost again", "The picture's file is lost. Try again in ten minutes."
         )
     urgent = replace(remake, priority=Priority.HIGH, is_for_link=is_for_link)
-    edit.queue(job, remake=urgent, repair_asked_at=edit.now)
+    edit.jobs[job.id] = replace(job, repair_asked_at=edit.now)
+    edit.queue(replace(job.rendition, remake=urgent))
 
 
 def end_remake(edit: ImageEdit, claimed: Job, failure: Failure | None = None) -> Job | None:
@@ -198,7 +203,8 @@ def end_remake(edit: ImageEdit, claimed: Job, failure: Failure | None = None) ->
         return None
     if job.fence != claimed.fence or job.task.processing != claimed.task.processing:
         return None
-    return edit.change(job, remake=None, remake_failure=failure)
+    edit.change(replace(job.rendition, remake=None, remake_failure=failure))
+    return edit.jobs[job.id]
 
 
 def swap_result(
@@ -339,8 +345,8 @@ def _change_in_place(edit: ImageEdit, remade: _Remade, twin: Job | None) -> None
         # A person may have checked that the twin hides every face. A new render could miss one, so the twin's is kept.
         if twin.rendition.result and _hides_faces(twin):
             picture = _copy_picture(edit, twin.rendition.result, remade.job.key_for_copy(remade.picture))
-    job = edit.change(remade.job, processing=remade.steps, is_legacy=False)
-    _take_picture(edit, job, picture, instead_of=twin)
+    edit.change(replace(remade.job.rendition, processing=remade.steps, is_legacy=False))
+    _take_picture(edit, edit.jobs[remade.job.id], picture, instead_of=twin)
 
 
 def _keep_old_picture(edit: ImageEdit, old: Job, new_id: UUID, *, may_free: bool) -> None:
@@ -353,16 +359,18 @@ def _keep_old_picture(edit: ImageEdit, old: Job, new_id: UUID, *, may_free: bool
 
 def _split_off(edit: ImageEdit, remade: _Remade, new_id: UUID) -> None:
     """Gives the new picture a job of its own, and leaves the old job to its other names."""
-    job = remade.job.changed(processing=remade.steps, result=remade.picture, is_legacy=False, remade_at=edit.now)
-    _add_job(edit, job, new_id, AskedBy.NAME)
+    new = replace(
+        remade.job.rendition, processing=remade.steps, result=remade.picture, is_legacy=False, remade_at=edit.now
+    )
+    _add_job(edit, replace(remade.job, rendition=new), new_id, AskedBy.NAME)
 
 
 def _join_twin(edit: ImageEdit, job: Job, twin: Job, *, may_free: bool) -> None:
     """Lets the name use the twin's picture. Drops the old job, unless it is the first job or has another name."""
     old_job_stays = job.rendition.is_first or bool(edit.names_of(job))
     if twin.rendition.asked_by is AskedBy.LINK:
-        edit.change(twin, asked_by=AskedBy.NAME if old_job_stays else job.rendition.asked_by)
-    edit.change(twin, remake_failure=None)
+        edit.change(replace(twin.rendition, asked_by=AskedBy.NAME if old_job_stays else job.rendition.asked_by))
+    edit.change(replace(edit.jobs[twin.id].rendition, remake_failure=None))
     if not old_job_stays:
         edit.drop(job, may_free=may_free)
 
@@ -383,7 +391,11 @@ def _update_content(edit: ImageEdit, remade: _Remade, new_id: UUID) -> None:
     new = named.rendition
     picture = _copy_picture(edit, cast(Result, new.result), edit.first.key_for_copy(remade.picture))
     edit.drop(named)
-    edit.change(edit.first, processing=new.processing, is_legacy=new.is_legacy, remake=None, remake_failure=None)
+    edit.change(
+        replace(
+            edit.first.rendition, processing=new.processing, is_legacy=new.is_legacy, remake=None, remake_failure=None
+        )
+    )
     _take_picture(edit, edit.first, picture, instead_of=None)
     _keep_old_picture(edit, old_first, new_id, may_free=False)
 
@@ -402,7 +414,7 @@ def _update_placeholder(edit: ImageEdit, remade: _Remade) -> None:
     is_placeholder_source = remade.name == edit.first_name or placeholder == (old.color, old.thumbhash)
     looks_different = remade.steps != remade.claimed.rendition.processing or hiding_steps(remade.steps)
     if is_placeholder_source and looks_different:
-        edit.change_upload(kept_placeholder=(new.color, new.thumbhash))
+        edit.change_upload(replace(edit.upload, kept_placeholder=(new.color, cast(str, new.thumbhash))))
 
 
 def _is_busy(job: Job, *, except_for: str) -> bool:
@@ -419,7 +431,8 @@ def _take_picture(edit: ImageEdit, job: Job, picture: Result, *, instead_of: Job
     cached = instead_of.rendition.result if instead_of else None
     if cached and cached.sha256 != picture.sha256:
         edit.events.append((EventType.IMAGE_INVALIDATED, edit.image_id))
-    return edit.change(job, result=picture, remade_at=edit.now)
+    edit.change(replace(job.rendition, result=picture, remade_at=edit.now))
+    return edit.jobs[job.id]
 
 
 def _add_job(edit: ImageEdit, template: Job, job_id: UUID, asked_by: AskedBy) -> None:
@@ -427,7 +440,7 @@ def _add_job(edit: ImageEdit, template: Job, job_id: UUID, asked_by: AskedBy) ->
     picture = _copy_picture(edit, cast(Result, template.rendition.result), f"{job_id}/1")
     rendition = replace(template.rendition, id=job_id, asked_by=asked_by, result=picture, attempts=1, version=1)
     edit.jobs[job_id] = replace(new_job(edit.upload, rendition, template.priority, edit.now), state=None, fence=1)
-    edit.change_upload()  # raises the image's version
+    edit.change_upload(edit.upload)  # raises the image's version
 
 
 def _copy_picture(edit: ImageEdit, picture: Result, key: str) -> Result:

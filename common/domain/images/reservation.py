@@ -31,7 +31,7 @@ def reserve(edit: ImageEdit, expected_bytes: int, today: RenderLimits) -> None:
     is_freed = _frees_old_picture(edit, job, rendition.remake.name, today)
     freed_bytes = rendition.result.size_bytes if is_freed else 0
     reserved = max(0, expected_bytes - freed_bytes)
-    edit.queued = edit.change(job, remake=replace(rendition.remake, reserved_bytes=reserved), version=rendition.version)
+    edit.put(replace(rendition, remake=replace(rendition.remake, reserved_bytes=reserved)))
     if not is_freed or expected_bytes > _estimate(old, today):
         reserved_before = old.rendition.remake.reserved_bytes if old.rendition.remake else 0
         edit.more_bytes = reserved - reserved_before

@@ -8,10 +8,10 @@ A job that keeps crashing workers is *quarantined*: a worker runs it alone, so t
 
 import random
 from collections.abc import Iterable
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from common.domain.images.image import (
@@ -38,7 +38,6 @@ FILE_DENIED = (
 )
 # More doublings of a delay could overflow a timedelta.
 _MAX_DOUBLINGS = 30
-RENDITION_FIELDS = frozenset(each.name for each in fields(Rendition))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,11 +136,6 @@ class Job:
     tried_by: str = ""
     is_retried: bool = False
     repair_asked_at: datetime | None = None
-
-    def changed(self, **changes: Any) -> "Job":
-        """Returns a copy with other values in its own fields, or in its rendition's."""
-        rendition_changes = {name: changes.pop(name) for name in RENDITION_FIELDS & changes.keys()}
-        return replace(self, rendition=replace(self.rendition, **rendition_changes), **changes)
 
     @property
     def id(self) -> UUID:

@@ -29,7 +29,7 @@ from common.domain.jobs.job import Job, jobs_of
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.catalog import ListFilter
 from gateway.images.list_images import list_images
-from tests.support.builders import image, image_of, several
+from tests.support.builders import image, image_of, several, with_rendition
 from tests.support.databases import OTHERS, execute, opened, patient, poll, postgres_database, transaction
 from tests.support.deliveries import until
 from tests.support.sockets import Server, free_port, silence
@@ -385,11 +385,13 @@ async def test_a_picture_for_a_link_that_is_completed_while_it_gets_a_name_is_re
     upload, rendition = jobs_of(several("flip", "mirror"))
     async with opened(database) as store:
         await store.add(image_of([upload]), HOUR)
-        await store.add_rendition(rendition.changed(asked_by=AskedBy.LINK), None, HOUR, 10)
+        await store.add_rendition(with_rendition(rendition, asked_by=AskedBy.LINK), None, HOUR, 10)
         async with transaction(database) as worker:
             await worker.execute(COMPLETE, rendition.id)
             # when
-            naming = asyncio.create_task(store.add_rendition(rendition.changed(id=uuid7()), "mirrored", HOUR, 10))
+            naming = asyncio.create_task(
+                store.add_rendition(with_rendition(rendition, id=uuid7()), "mirrored", HOUR, 10)
+            )
             await poll(database, f"SELECT count(*) {OTHERS} AND wait_event_type = 'Lock'", 1)
             await worker.execute("COMMIT")
         named = await naming

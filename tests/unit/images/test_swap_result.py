@@ -13,7 +13,7 @@ from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.images.reservation import reserve
 from common.domain.processings.processing import parse
 from common.errors import ImageTrashed, RemakePending
-from tests.support.builders import job, rendition_of
+from tests.support.builders import job, rendition_of, with_rendition
 from tests.support.image_stores import RESULT
 from tests.support.world import RENDITIONS
 
@@ -34,7 +34,9 @@ def image(jobs, **upload):
     further = [
         rendition_of(first, steps, asked_by=AskedBy.NAME if names else AskedBy.LINK) for steps, names in parts[1:]
     ]
-    completed = [each.changed(status=ImageStatus.COMPLETED, result=picture(each, "old")) for each in (first, *further)]
+    completed = [
+        with_rendition(each, status=ImageStatus.COMPLETED, result=picture(each, "old")) for each in (first, *further)
+    ]
     return ImageEdit(first.upload, completed, first.priority, first.created_at, NOW)
 
 

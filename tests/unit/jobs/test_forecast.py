@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from tests.support.builders import job
+from tests.support.builders import job, with_rendition
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import World
 from worker.jobs.claim import Claim, now
@@ -39,7 +39,7 @@ async def test_slow_fetches_claim_ahead_unless_distrusted():
 async def test_only_a_backlog_is_claimed_in_batches(tmp_path, age_seconds, is_batch):
     world = World(tmp_path)
     submitted = await world.images.job((await world.submit()).id)
-    claimed = submitted.changed(updated_at=submitted.created_at + timedelta(seconds=age_seconds))
+    claimed = with_rendition(submitted, updated_at=submitted.created_at + timedelta(seconds=age_seconds))
     forecast = Forecast(1)
     forecast.learn_from_render(submitted, 0.01)
 

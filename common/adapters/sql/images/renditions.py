@@ -1,6 +1,7 @@
 """The RenditionStore: adds jobs to an image, and finds them by their processing."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 from uuid import UUID
 
@@ -58,7 +59,7 @@ class SqlRenditionStore:
             if image_row is None:
                 return None
             upload = to_upload(image_row)
-            new = new.changed(filename=upload.filename, original=upload.original)
+            new = replace(new, rendition=replace(new.rendition, filename=upload.filename), original=upload.original)
 
             if name is not None:
                 # A link's picture ends without an event, and must not do so between now and getting its name.
