@@ -89,9 +89,9 @@ class ResultLost(Unavailable):
     It can be made again.
     """
 
-    def __init__(self, job_id: UUID, key: str) -> None:
+    def __init__(self, rendition_id: UUID, key: str) -> None:
         super().__init__("object store", f"the result {key} is missing or damaged")
-        self.job_id = job_id
+        self.rendition_id = rendition_id
         self.key = key
 
 

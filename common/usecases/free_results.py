@@ -52,10 +52,10 @@ async def delete_retired(ports: Ports, keys: Sequence[str]) -> None:
     await ports.remakes.forget_retired(keys)
 
 
-async def _delete_leftovers(ports: Ports, job_id: UUID) -> None:
-    """Deletes the files of a freed job's killed attempts, to which only its retired keys still lead."""
-    if await ports.images.job(job_id) is None:
-        stored = {key async for key in ports.blobs.keys(Bucket.PROCESSED, str(job_id))}
+async def _delete_leftovers(ports: Ports, rendition_id: UUID) -> None:
+    """Deletes the files of a freed rendition's killed attempts, to which only its retired keys still lead."""
+    if await ports.images.job(rendition_id) is None:
+        stored = {key async for key in ports.blobs.keys(Bucket.PROCESSED, str(rendition_id))}
         for key in stored - await ports.remakes.retired(stored):
             await ports.blobs.delete(Bucket.PROCESSED, key)
 

@@ -54,7 +54,7 @@ class Content:
     (`is_variant`).
 
     Attributes:
-        job_id: The id of the image or rendition that the file belongs to. None for a variant.
+        belongs_to: The id of the image or rendition that the file belongs to. None for a variant.
         is_variant: It is a picture that was rendered on request and cached. Its object may be evicted at any time,
             and holds a trailer after the picture's `size_bytes`.
         is_disposable: It was stored without waiting for the disk. If it is deleted, a request renders it again.
@@ -69,7 +69,7 @@ class Content:
     sha256: str
     bucket: Bucket
     key: str
-    job_id: UUID | None = None
+    belongs_to: UUID | None = None
     is_variant: bool = False
     is_disposable: bool = False
     in_folder: Upload | None = None
@@ -180,7 +180,7 @@ def content_of(rendition: Rendition) -> Content:
         sha256=result.sha256,
         bucket=Bucket.PROCESSED,
         key=result.key,
-        job_id=rendition.id,
+        belongs_to=rendition.id,
     )
 
 
@@ -207,7 +207,7 @@ async def original_of(ports: Ports, image: Upload) -> Content:
         sha256=image.sha256,
         bucket=Bucket.RAW,
         key=image.raw_key,
-        job_id=image.id,
+        belongs_to=image.id,
         in_folder=image if is_in_folder else None,
     )
 
@@ -333,10 +333,10 @@ async def _error_for_lost(ports: Ports, content: Content) -> Exception:
         # Not a 404, which caches would keep although the next request renders the variant again.
         return VariantLost("object store", "a variant was evicted just now")
 
-    job_id = cast(UUID, content.job_id)  # only a variant has none
+    belongs_to = cast(UUID, content.belongs_to)  # only a variant has none
     if content.is_rendition:
-        return ResultLost(job_id, content.key)
-    image_still_exists = await ports.images.upload(job_id)
+        return ResultLost(belongs_to, content.key)
+    image_still_exists = await ports.images.upload(belongs_to)
     return FileLost() if image_still_exists else ImageNotFound()
 
 

@@ -1,6 +1,6 @@
 """Ask for a remake of a rendition, or free one.
 
-common/domain/images/remake.py decides what that does to the image's jobs.
+common/domain/images/remake.py decides what that does to the image's renditions.
 """
 
 from collections.abc import Callable
@@ -63,9 +63,9 @@ async def remake_rendition(
     edit = await _edit(ports, upload.id, request, quota)
     if edit.queued:
         await publish(ports, edit.queued, policy.stale_after)
-    job = edit.named(name)
-    if job and job.rendition.remake:
-        return job.rendition
+    named = edit.named(name)
+    if named and named.remake:
+        return named
     # The name has no picture yet.
     rendition = (
         edit.queued.rendition
@@ -78,7 +78,7 @@ async def remake_rendition(
         edit = await _edit(ports, upload.id, partial(request_content, name=name, priority=priority))
         if edit.queued:
             await publish(ports, edit.queued, policy.stale_after)
-            return (edit.named(name) or edit.queued).rendition
+            return edit.named(name) or edit.queued.rendition
     return rendition
 
 

@@ -44,7 +44,7 @@ class Loss(NamedTuple):
     `payer`: who the limits charge.
     """
 
-    job_id: UUID
+    rendition_id: UUID
     key: str
     payer: Payer
 
@@ -70,7 +70,7 @@ class ResultRepairs:
         """
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
             for _ in range(MAX_ROUNDS):
-                loss = Loss(lost.job_id, lost.key, payer)
+                loss = Loss(lost.rendition_id, lost.key, payer)
                 if image_id := await waiting.wait_for(self._starts, loss):
                     async with self._limits.waits.slot(payer):
                         await waiting.wait_for(self._waits, (image_id, loss))
@@ -91,7 +91,7 @@ class ResultRepairs:
                 yield chunk
         except ResultLost as lost:
             self._damaged.put(lost.key, True)
-            await self._starts.run(Loss(lost.job_id, lost.key, payer))
+            await self._starts.run(Loss(lost.rendition_id, lost.key, payer))
             raise
 
     async def _start(self, loss: Loss) -> UUID | None:
@@ -148,5 +148,5 @@ class ResultRepairs:
 
     async def _rendition_of(self, loss: Loss) -> Rendition | None:
         """Returns None if the object was deleted or replaced, which is no loss."""
-        job = await paid_ports(self._ports, self._limits, loss.payer).images.job(loss.job_id)
+        job = await paid_ports(self._ports, self._limits, loss.payer).images.job(loss.rendition_id)
         return job.rendition if job and job.rendition.result and job.rendition.result.key == loss.key else None

@@ -19,12 +19,12 @@ from gateway.images.copy_files import is_stored
 QUICK_ATTEMPTS = 6
 
 
-async def retry_picture(ports: Ports, job_id: UUID, policy: RenditionPolicy) -> Rendition | None:
+async def retry_picture(ports: Ports, rendition_id: UUID, policy: RenditionPolicy) -> Rendition | None:
     """Returns the queued rendition, or None if the failure stands.
 
     Raises Unavailable.
     """
-    job = await ports.images.job(job_id)
+    job = await ports.images.job(rendition_id)
     now = datetime.now(UTC)
     if job is None or (job.fence > QUICK_ATTEMPTS and now - job.rendition.updated_at < REPAIR_EVERY):
         return None

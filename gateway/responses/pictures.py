@@ -108,8 +108,8 @@ async def picture_response(
     head = _head_of_missing(content, headers) if as_missing else _head_of(request, content, headers, made_at)
     if head.status == 304 or request.method == "HEAD":
         return Response(status_code=head.status, headers=head.headers)
-    if is_lost and content.job_id:
-        raise ResultLost(content.job_id, content.key)
+    if is_lost and content.belongs_to:
+        raise ResultLost(content.belongs_to, content.key)
 
     if body is not None:
         if head.part:
@@ -223,8 +223,8 @@ async def download(
     `afterwards` is called when the download is over, however it ends.
     """
     limits = gateway.limits
-    if content.job_id and gateway.repairs.is_damaged(content.key):
-        raise ResultLost(content.job_id, content.key)
+    if content.belongs_to and gateway.repairs.is_damaged(content.key):
+        raise ResultLost(content.belongs_to, content.key)
 
     # If opening fails, this block releases everything. Otherwise `pop_all` leaves that to the response.
     async with AsyncExitStack() as held:

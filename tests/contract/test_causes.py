@@ -49,9 +49,7 @@ async def test_a_job_that_starts_afresh_keeps_no_cause_and_no_time_of_failure(im
     [job] = await images.cancel(job.id)
 
     if is_remake:
-        await images.edit(
-            job.id, lambda edit: edit.queue(replace(edit.first.rendition, status=ImageStatus.QUEUED, failure=None))
-        )
+        await images.edit(job.id, lambda edit: edit.queue(replace(edit.first, status=ImageStatus.QUEUED, failure=None)))
     else:
         await images.retry_failed(job.id)
 
@@ -99,7 +97,7 @@ async def test_a_remake_keeps_whether_its_file_was_unreadable(images, is_unreada
     misleading = "Other words." if is_unreadable else Unreadable("").detail
     failure = Failure(code=FailureCode.SOURCE_MISSING, detail=misleading, is_unreadable=is_unreadable)
 
-    await images.edit(job.id, lambda edit: edit.change(replace(edit.first.rendition, remake_failure=failure)))
+    await images.edit(job.id, lambda edit: edit.change(replace(edit.first, remake_failure=failure)))
 
     assert (await images.job(job.id)).rendition.remake_failure == failure
     assert (await write(images, job, fence=job.fence + 1)).rendition.remake_failure == failure

@@ -21,7 +21,7 @@ async def test_a_remake_begins_without_the_errors_of_earlier_attempts(images):
     assert (await images.job(image.id)).last_error
 
     remake = Remake(processing="flip", priority=Priority.NORMAL)
-    await images.edit(image.id, lambda edit: edit.queue(replace(edit.first.rendition, remake=remake)))
+    await images.edit(image.id, lambda edit: edit.queue(replace(edit.first, remake=remake)))
 
     job = await images.job(image.id)
     assert (job.first_error, job.last_error) == (None, None)

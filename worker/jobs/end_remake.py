@@ -62,10 +62,10 @@ async def fail_remake(ports: Ports, tally: Tally, job: Job, failure: Failure) ->
         )
 
 
-async def read_all_jobs(ports: Ports, job: Job) -> ImageEdit | None:
-    """Returns all jobs of this job's image, or None if the image is gone.
+async def read_renditions(ports: Ports, job: Job) -> ImageEdit | None:
+    """Returns all renditions of this job's image, or None if the image is gone.
 
-    It makes an edit that changes nothing, because other reads leave out links' jobs, or images in the trash.
+    It makes an edit that changes nothing, because other reads leave out links' renditions, or images in the trash.
     """
     return await ports.remakes.edit(job.image_id, lambda _: None)
 
@@ -101,7 +101,7 @@ async def _swap_in(ports: Ports, tally: Tally, job: Job, rendered: Result, today
 
 
 class _WrittenFiles:
-    """The files that one attempt has written: its result, and duplicates of pictures that move to another job."""
+    """The files that one attempt has written: its result, and duplicates of pictures that move to another rendition."""
 
     def __init__(self, ports: Ports, rendered: Result) -> None:
         self._ports = ports
@@ -180,7 +180,7 @@ async def _may_free_old_picture(ports: Ports, job: Job, today: RenderLimits) -> 
     """Whether the old picture could be made again, so that its file needn't be kept."""
     # The render has just shown that the original is whole, and that this worker can run the new steps.
     has_face_models = parse(job.task.processing).needs_faces
-    if _keeps_steps(job):
+    if not job.rendition.awaits_new_steps:
         return True
     return await can_be_made_again(
         ports, job.original, job.rendition, job.task.processing, today, has_face_models=has_face_models
@@ -188,19 +188,15 @@ async def _may_free_old_picture(ports: Ports, job: Job, today: RenderLimits) -> 
 
 
 async def _lost_result_with_new_steps(ports: Ports, job: Job) -> Result | None:
-    """Returns the result of another job that already has the new steps, if its file is lost."""
-    if _keeps_steps(job):
+    """Returns the result of another rendition that already has the new steps, if its file is lost."""
+    if not job.rendition.awaits_new_steps:
         return None
 
-    edit = await read_all_jobs(ports, job)
+    edit = await read_renditions(ports, job)
     other = edit.with_processing(job.task.processing) if edit else None
-    if other and await is_lost(ports, other.rendition):
-        return other.rendition.result
+    if other and await is_lost(ports, other):
+        return other.result
     return None
-
-
-def _keeps_steps(job: Job) -> bool:
-    return job.task.processing == job.rendition.processing
 
 
 async def _duplicate(ports: Ports, picture: Result, key: str) -> None:

@@ -16,7 +16,7 @@ from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
 from common.usecases.announce import announce
 from common.usecases.resume_remakes import resume_remakes
-from worker.jobs.end_remake import fail_remake, read_all_jobs
+from worker.jobs.end_remake import fail_remake, read_renditions
 
 # How long a job waits for a file that seems missing, or for an unfit worker that has the font or package it needs.
 MAX_WAIT = timedelta(minutes=15)
@@ -29,7 +29,7 @@ async def postpone(ports: Ports, job: Job, retry: RetryPolicy, cause: Cause) -> 
 
     if cause.code is DelayCode.OTHER_RENDITION:
         # The other job ends this pause, unless it has ended before the pause was stored.
-        edit = await read_all_jobs(ports, job)
+        edit = await read_renditions(ports, job)
         if edit and not has_to_wait(edit, job):
             await resume_remakes(ports, job.image_id)
 
@@ -78,8 +78,8 @@ async def wait_for_readable(
     picture, unless it brings new steps and the file is only unreadable.
     """
     is_unreadable = isinstance(error, Unreadable)
-    edit = await read_all_jobs(ports, job) if isinstance(job.task, Remake) else None
-    should_wait = edit is None or (is_unreadable and changes_steps(edit, job))
+    edit = await read_renditions(ports, job) if isinstance(job.task, Remake) else None
+    should_wait = edit is None or (is_unreadable and changes_steps(edit, job.rendition))
 
     if should_wait:
         code = DelayCode.UNREADABLE_FILE if is_unreadable else DelayCode.ARCHIVED_FILE
@@ -94,9 +94,9 @@ async def _may_wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool
     if not retry.waits_for_files or _waited(job, DelayCode.MISSING_FILE) >= MAX_WAIT:
         return False
 
-    edit = await read_all_jobs(ports, job) if isinstance(job.task, Remake) else None
+    edit = await read_renditions(ports, job) if isinstance(job.task, Remake) else None
     if edit:
-        return changes_steps(edit, job)
+        return changes_steps(edit, job.rendition)
     return job.rendition.asked_by is not AskedBy.LINK
 
 

@@ -6,8 +6,9 @@ from typing import Any
 from uuid import UUID
 
 from common.domain.images.image import Upload
+from common.domain.images.image_edit import processings_by_name
 from common.domain.images.rendition import Remake, Rendition, Result
-from common.domain.jobs.job import Job, processings_by_name
+from common.domain.jobs.job import Job
 from common.domain.processings.processing import parse
 
 
@@ -59,7 +60,7 @@ def job_of(task: Task, jobs: list[Job]) -> Job | None:
         return None
     processing = task.processing
     if task.name:
-        processing = processings_by_name(upload, jobs).get(task.name)
+        processing = processings_by_name(upload, [job.rendition for job in jobs]).get(task.name)
     return next((job for job in jobs if job.rendition.processing == processing), None)
 
 

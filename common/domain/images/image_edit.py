@@ -1,16 +1,16 @@
-"""Changes an image's names and jobs in memory. The store then saves the whole `ImageEdit` in one transaction.
+"""Changes an image's names and renditions in memory. The store then saves the whole `ImageEdit` in one transaction.
 
-A *name*, such as `thumb`, points at a processing, and so at the one job that has that processing. Several names may
-share a job. The *first job* has the image's own id. Its picture is the image's *content*, which the API shows as
-`result`, and which follows the first name.
+A *name*, such as `thumb`, points at a processing, and so at the one rendition that has that processing. Several names
+may share a rendition. The *first rendition* has the image's own id. Its picture is the image's *content*, which the API
+shows as `result`, and which follows the first name.
 
-The image *lists* the jobs that its upload or a name asked for. Jobs that only links use are unlisted: the API doesn't
-show them. To *drop* a job is to unlist it, and to *free* a job is to remove it with its picture.
+The image *lists* the renditions that its upload or a name asked for. Those that only links use are unlisted: the API
+doesn't show them. To *drop* a rendition is to unlist it, and to *free* it is to remove it with its picture.
 
 remake.py has the changes that need a render.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime
@@ -18,25 +18,25 @@ from uuid import UUID
 
 from common.domain.events.event import EventType
 from common.domain.images.deletion import Deletion
-from common.domain.images.image import Image, Priority, Upload
+from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Image, Priority, Upload
 from common.domain.images.rendition import AskedBy, Rendition, Result
-from common.domain.jobs.job import Check, Job, JobState, processings_by_name
+from common.domain.jobs.job import Check, Job, JobState, new_job
 from common.domain.visibility.hiding import first_processings_of
 from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
 
 
 class ImageEdit:
-    """An image's upload and all of its jobs, before and after a change.
+    """An image's upload and all of its renditions, before and after a change.
 
     Attributes:
-        upload: The upload after the change. The jobs' own `upload` fields aren't updated.
-        before: The jobs before the change, by their ids.
+        upload: The upload after the change.
+        before: Each rendition's job before the change, by its id. Most of them have ended.
         jobs: The jobs after the change.
-        events: The events to publish, each with the id of its image or job.
+        events: The events to publish, each with the id of its image or rendition.
         more_bytes: The room that the change needs in the owner's quota.
-        deleted: The ids of dropped jobs whose files are deleted within seconds, instead of being `retired`.
-        copies: The pictures to copy before the edit is stored, by their new keys. A key begins with its job's id, so a
-            picture can't move to another job without a copy.
+        deleted: The ids of dropped renditions whose files are deleted within seconds, instead of being `retired`.
+        copies: The pictures to copy before the edit is stored, by their new keys. A key begins with its rendition's
+            id, so a picture can't move to another rendition without a copy.
     """
 
     def __init__(
@@ -73,19 +73,24 @@ class ImageEdit:
         return self.jobs.get(self._queued_id) if self._queued_id else None
 
     @property
-    def has_content(self) -> bool:
-        """Whether the upload asked for a rendition, so that the image has a first job with a picture to make."""
-        return self.image_id in self.jobs and not isinstance(self.first.task, Check)
+    def renditions(self) -> dict[UUID, Rendition]:
+        """The renditions after the change, by their ids. A check isn't one."""
+        return {job.id: job.rendition for job in self.jobs.values() if not isinstance(job.task, Check)}
 
     @property
-    def first(self) -> Job:
-        """The first job. It exists if the image `has_content`."""
-        return self.jobs[self.image_id]
+    def has_content(self) -> bool:
+        """Whether the upload asked for a rendition."""
+        return self.image_id in self.renditions
+
+    @property
+    def first(self) -> Rendition:
+        """The first rendition. It exists if the image `has_content`."""
+        return self.jobs[self.image_id].rendition
 
     @property
     def names(self) -> dict[str, str]:
         """The processing of each name, in the order in which the names were given."""
-        return processings_by_name(self.upload, self.jobs.values())
+        return processings_by_name(self.upload, (job.rendition for job in self.jobs.values()))
 
     @property
     def first_name(self) -> str | None:
@@ -103,11 +108,11 @@ class ImageEdit:
 
     @property
     def result_keys(self) -> set[str]:
-        return {job.rendition.result.key for job in self.jobs.values() if job.rendition.result}
+        return {each.result.key for each in self.renditions.values() if each.result}
 
     @property
     def retired(self) -> list[Result]:
-        """The results that no job uses any more. Their files stay until their presigned URLs have expired."""
+        """The results that no rendition uses any more. Their files stay until their presigned URLs have expired."""
         keys_in_use = self.result_keys
         old_results = [job.rendition.result for job in self.before.values() if job.id not in self.deleted]
         return [result for result in old_results if result and result.key not in keys_in_use]
@@ -116,16 +121,20 @@ class ImageEdit:
     def deletions(self) -> list[Deletion]:
         return [Deletion.of_job(self.before[job_id]) for job_id in sorted(self.deleted)]
 
-    def with_processing(self, processing: str | None) -> Job | None:
-        """Returns the job that has this canonical processing, if any."""
-        return next((job for job in self.jobs.values() if job.rendition.processing == processing), None)
+    def with_processing(self, processing: str | None) -> Rendition | None:
+        return next((each for each in self.renditions.values() if each.processing == processing), None)
 
-    def named(self, name: str) -> Job | None:
-        """Returns the job that the name points at, if any."""
+    def named(self, name: str) -> Rendition | None:
         return self.with_processing(self.names.get(name))
 
-    def names_of(self, job: Job) -> list[str]:
-        return [name for name, processing in self.names.items() if processing == job.rendition.processing]
+    def names_of(self, rendition: Rendition) -> list[str]:
+        return [name for name, processing in self.names.items() if processing == rendition.processing]
+
+    def add(self, completed: Rendition, priority: Priority) -> None:
+        """Adds a rendition that has its picture, as if one attempt had made it."""
+        job = new_job(self.upload, replace(completed, attempts=1, version=1), priority, self.now)
+        self.jobs[job.id] = replace(job, state=None, fence=1)
+        self.change_upload(self.upload)  # raises the image's version
 
     def put(self, rendition: Rendition) -> None:
         """Replaces the rendition that has this id, and leaves its version and time as they are given."""
@@ -175,25 +184,33 @@ class ImageEdit:
         if self.upload.key and hides_more and event not in self.events:
             self.events.append(event)
 
-    def drop(self, job: Job, *, may_free: bool = True) -> None:
-        """Unlists a job other than the first. With `may_free` the job is freed too, and else kept for links.
+    def drop(self, rendition: Rendition, *, may_free: bool = True) -> None:
+        """Unlists a rendition other than the first. With `may_free` it is freed too, and else kept for links.
 
-        The image's version is the sum of the upload's and the listed jobs' versions. So the job's version is added to
-        the upload's, or the image's version would go back.
+        The image's version is the sum of the upload's and the listed renditions' versions. So the rendition's version
+        is added to the upload's, or the image's version would go back.
         """
-        unlisted = self.change(replace(job.rendition, asked_by=AskedBy.LINK))
+        unlisted = self.change(replace(rendition, asked_by=AskedBy.LINK))
         self.upload = replace(self.upload, own_version=self.upload.own_version + unlisted.version, changed_at=self.now)
         if may_free:
-            self.free(job)
+            self.free(rendition)
 
-    def free(self, job: Job) -> None:
-        """Removes a job that the image doesn't list."""
-        del self.jobs[job.id]
-        # A job's result is removed through `retired`. But a job that was claimed and has no result may have a stray
-        # file from a killed attempt, and only a deletion of the job's whole folder finds that.
+    def free(self, rendition: Rendition) -> None:
+        """Removes a rendition that the image doesn't list."""
+        job = self.jobs.pop(rendition.id)
+        # A result is removed through `retired`. But a job that was claimed and has no result may have left a stray
+        # file in a killed attempt, and only a deletion of the rendition's whole folder finds that.
         was_claimed = job.fence > 0
-        if was_claimed and not job.rendition.result:
-            self.deleted.add(job.id)
+        if was_claimed and not rendition.result:
+            self.deleted.add(rendition.id)
+
+
+def processings_by_name(upload: Upload, renditions: Iterable[Rendition]) -> dict[str, str]:
+    """Returns the processing of each name. If the upload gave no names, `default` means its first rendition."""
+    if upload.names:
+        return upload.names
+    first = next((each for each in renditions if each.is_first and each.processing != NO_PROCESSING), None)
+    return {DEFAULT_NAME: first.processing} if first else {}
 
 
 def check_room(count: int, max_renditions: int) -> None:
@@ -205,36 +222,34 @@ def check_room(count: int, max_renditions: int) -> None:
         )
 
 
-def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None:
-    """Points the name at this job at once, as a PUT without a remake does. The name's former picture stays."""
-    rendition = job.rendition
+def give_name(edit: ImageEdit, name: str, rendition: Rendition, max_renditions: int) -> None:
+    """Points the name at the rendition at once, as a PUT without a remake does. The name's former picture stays."""
     if name not in edit.names:
         check_room(len(edit.names), max_renditions)
     steps_for_content = rendition.processing if edit.is_content(name) else None
     cancel_remake_of(edit, name, unless=steps_for_content)
-    if rendition.asked_by is AskedBy.LINK:  # the image lists the job from now on
-        edit.put(replace(edit.jobs[rendition.id].rendition, asked_by=AskedBy.NAME, version=rendition.version))
+    if rendition.asked_by is AskedBy.LINK:  # the image lists the rendition from now on
+        edit.put(replace(edit.renditions[rendition.id], asked_by=AskedBy.NAME, version=rendition.version))
     if edit.names.get(name) != rendition.processing:
-        _reserve_old_picture(edit, edit.jobs[rendition.id])
+        _reserve_old_picture(edit, edit.renditions[rendition.id])
         changed_at = edit.upload.changed_at
         edit.set_name(name, rendition.processing)
         edit.upload = replace(edit.upload, changed_at=changed_at)
 
 
-def _reserve_old_picture(edit: ImageEdit, job: Job) -> None:
+def _reserve_old_picture(edit: ImageEdit, rendition: Rendition) -> None:
     """Reserves quota for a picture that is about to get a second name, if a remake was going to free it.
 
     The remake has reserved room on the assumption that the old picture goes. With a second name, that picture stays.
     """
-    remake = job.rendition.remake
-    result = job.rendition.result
+    remake = rendition.remake
+    result = rendition.result
     if remake is None or result is None:
         return
-    has_new_steps = job.task.processing != job.rendition.processing
-    if has_new_steps and edit.names_of(job) == [remake.name]:
+    if rendition.awaits_new_steps and edit.names_of(rendition) == [remake.name]:
         edit.more_bytes = result.size_bytes
         remake = replace(remake, reserved_bytes=remake.reserved_bytes + result.size_bytes)
-        edit.change(replace(job.rendition, remake=remake))
+        edit.change(replace(rendition, remake=remake))
 
 
 def delete_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
@@ -249,20 +264,20 @@ def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
     The name's picture is freed only if no other name needs it, and if its processing is `freeable`: the caller has
     checked that this processing could be made again. Otherwise the picture is kept for links.
     """
-    job = edit.named(name)
-    if job is None or edit.upload.is_trashed:
+    rendition = edit.named(name)
+    if rendition is None or edit.upload.is_trashed:
         raise NoSuchRendition
     if edit.is_content(name):
         raise RenditionOfUpload("This is the upload's first rendition, which `result` shows. It stays with the image.")
-    rendition = job.rendition
     if rendition.asked_by is AskedBy.UPLOAD:
         _check_completed(rendition)
 
     cancel_remake_of(edit, name)
     edit.set_name(name, None)
-    is_still_needed = rendition.is_first or edit.names_of(job)
+    is_still_needed = rendition.is_first or edit.names_of(rendition)
     if not is_still_needed:
-        edit.drop(job, may_free=rendition.result is None or rendition.processing == freeable)
+        may_free = rendition.result is None or rendition.processing == freeable
+        edit.drop(edit.renditions[rendition.id], may_free=may_free)
 
 
 def _check_completed(rendition: Rendition) -> None:
@@ -281,11 +296,11 @@ def _check_completed(rendition: Rendition) -> None:
 def cancel_remake_of(edit: ImageEdit, name: str, unless: str | None = None) -> None:
     """Cancels each remake that would give the name new steps, so that the latest request wins.
 
-    All jobs are searched, because the name may have moved since the remake was requested. A remake whose processing is
-    `unless` goes on: callers pass the steps that the image's content is to get, which only that remake can give it.
+    All renditions are searched, because the name may have moved since the remake was requested. A remake whose
+    processing is `unless` goes on: callers pass the steps that the image's content is to get, which only that remake
+    can give it.
     """
-    for job in list(edit.jobs.values()):
-        rendition = job.rendition
-        is_for_name = rendition.remake is not None and rendition.remake.name == name
-        if is_for_name and job.task.processing not in (rendition.processing, unless):
+    for rendition in edit.renditions.values():
+        remake = rendition.remake
+        if remake and remake.name == name and remake.processing not in (rendition.processing, unless):
             edit.put(replace(rendition, remake=None, version=rendition.version + 1))

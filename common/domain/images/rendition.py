@@ -243,12 +243,16 @@ class Rendition:
         """When the present result was made, or None if there is none yet."""
         return self.remade_at or self.completed_at
 
+    @property
+    def awaits_new_steps(self) -> bool:
+        """Whether a remake is under way that has another processing."""
+        return self.remake is not None and self.remake.processing != self.processing
+
     def is_remaking(self, name: str) -> bool:
         """Whether a remake will give this name a new picture."""
         if self.remake is None:
             return False
-        renews_all_names = self.remake.processing == self.processing
-        return renews_all_names or self.remake.name == name
+        return self.remake.name == name or not self.awaits_new_steps
 
     @property
     def is_first(self) -> bool:

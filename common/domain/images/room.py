@@ -11,7 +11,6 @@ from enum import Enum
 from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_freed
 from common.domain.images.image_edit import ImageEdit, check_room
 from common.domain.images.rendition import AskedBy, Rendition
-from common.domain.jobs.job import Check, Job
 from common.errors import TooManyRenditions
 
 
@@ -44,31 +43,30 @@ class RoomRequest:
     has_intact_files: bool
 
 
-def pictures_to_free(edit: ImageEdit, request: RoomRequest) -> list[Job]:
-    """Returns the jobs that have to go for the new rendition. Raises TooManyRenditions if too few can."""
+def pictures_to_free(edit: ImageEdit, request: RoomRequest) -> list[Rendition]:
+    """Returns the renditions that have to go for the new one. Raises TooManyRenditions if too few can."""
     if edit.upload.is_trashed:
         return []
     if request.name is not None and request.name not in edit.names:
         check_room(len(edit.names), request.max_renditions)
-    jobs = [job for job in edit.jobs.values() if not isinstance(job.task, Check)]
-    excess = len(jobs) + 1 - request.max_renditions
+    excess = len(edit.renditions) + 1 - request.max_renditions
     exists_already = edit.with_processing(request.rendition.processing) is not None
     if excess <= 0 or exists_already:
         return []
-    return _oldest_freeable(edit, jobs, excess, request)
+    return _oldest_freeable(edit, excess, request)
 
 
-def _oldest_freeable(edit: ImageEdit, jobs: list[Job], count: int, request: RoomRequest) -> list[Job]:
-    """Returns the `count` oldest jobs whose pictures can be freed. Raises TooManyRenditions if there are fewer."""
+def _oldest_freeable(edit: ImageEdit, count: int, request: RoomRequest) -> list[Rendition]:
+    """Returns the `count` oldest renditions that can be freed. Raises TooManyRenditions if there are fewer."""
     named_processings = set(edit.names.values())
     freeable = []
     kept_counts: Counter[KeepReason] = Counter()
-    for job in sorted(jobs, key=lambda job: job.rendition.made_at or job.rendition.updated_at):
-        reason = _reason_to_keep(edit, job.rendition, named_processings, request)
+    for rendition in sorted(edit.renditions.values(), key=lambda each: each.made_at or each.updated_at):
+        reason = _reason_to_keep(edit, rendition, named_processings, request)
         if reason:
             kept_counts[reason] += 1
             continue
-        freeable.append(job)
+        freeable.append(rendition)
         if len(freeable) == count:
             return freeable
 
@@ -81,12 +79,12 @@ def make_room(edit: ImageEdit, request: RoomRequest) -> None:
 
     If any is freed, the edit also asks for the new rendition's quota, so that the store can refuse the whole edit.
     """
-    for job in pictures_to_free(edit, request):
+    for rendition in pictures_to_free(edit, request):
         edit.more_bytes = request.rendition.expected_bytes
-        if job.rendition.asked_by is AskedBy.LINK:
-            edit.free(job)  # the image doesn't list it, so its version and ETag stay
+        if rendition.asked_by is AskedBy.LINK:
+            edit.free(rendition)  # the image doesn't list it, so its version and ETag stay
         else:
-            edit.drop(job)
+            edit.drop(rendition)
 
 
 def _reason_to_keep(

@@ -7,7 +7,6 @@ A job that keeps crashing workers is *quarantined*: a worker runs it alone, so t
 """
 
 import random
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -15,7 +14,6 @@ from typing import NamedTuple
 from uuid import UUID
 
 from common.domain.images.image import (
-    DEFAULT_NAME,
     NO_PROCESSING,
     Image,
     Original,
@@ -23,7 +21,7 @@ from common.domain.images.image import (
     Upload,
     readability_checks,
 )
-from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Remake, Rendition, Result
+from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Remake, Rendition
 
 # A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many
 # reasons.
@@ -230,14 +228,6 @@ class Job:
         """
         return f"{self.id}/{self.fence}{self.rendition.updated_at:%H%M%S%f}"
 
-    def key_for_copy(self, rendered: Result) -> str:
-        """Returns an unused key under this job's id, for a copy by the attempt that made `rendered`.
-
-        It has the digits of that attempt's `result_key`, and a 0 so that the two keys differ even in the same job.
-        """
-        _, _, attempt_digits = rendered.key.partition("/")
-        return f"{self.id}/{attempt_digits}0"
-
 
 def new_job(
     upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True
@@ -263,14 +253,6 @@ def jobs_of(image: Image) -> list[Job]:
         )
         for rendition in renditions
     ]
-
-
-def processings_by_name(upload: Upload, jobs: Iterable[Job]) -> dict[str, str]:
-    """Returns the processing of each name. If the upload gave no names, `default` means its first rendition."""
-    if upload.names:
-        return upload.names
-    first = next((job for job in jobs if job.rendition.is_first and not isinstance(job.task, Check)), None)
-    return {DEFAULT_NAME: first.rendition.processing} if first else {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -51,7 +51,7 @@ def in_order(hidden: frozenset[Hidden]) -> list[Hidden]:
 
 def processings_of(rendition: Rendition) -> list[str]:
     """Returns the steps that a remake is about to give the rendition, if they are new, and then its present steps."""
-    if rendition.remake and rendition.remake.processing != rendition.processing:
+    if rendition.remake and rendition.awaits_new_steps:
         return [rendition.remake.processing, rendition.processing]
     return [rendition.processing]
 

@@ -1,4 +1,4 @@
-"""What the end of a remake does to an image's jobs, case by case."""
+"""What the end of a remake does to an image's renditions, case by case."""
 
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -45,22 +45,21 @@ def picture(of, sha256):
 
 
 def request(edit, name, steps):
-    request_remake(edit, name, rendition_of(edit.first, STEPS[steps]), 10)
+    request_remake(edit, name, rendition_of(edit.upload, STEPS[steps]), 10)
     return edit.queued
 
 
 def swapped(edit, claimed, *, may_free=True):
     """Returns the jobs as `image` takes them, with a star for the new picture."""
     swap_result(edit, claimed, picture(claimed, "new"), (uuid7(), uuid7()), may_free=may_free)
-    assert all(each.rendition.result.key.startswith(f"{each.id}/") for each in edit.jobs.values())
+    assert all(each.result.key.startswith(f"{each.id}/") for each in edit.renditions.values())
     assert all(
-        each.rendition.is_first or (each.rendition.asked_by is AskedBy.NAME) == bool(edit.names_of(each))
-        for each in edit.jobs.values()
+        each.is_first or (each.asked_by is AskedBy.NAME) == bool(edit.names_of(each))
+        for each in edit.renditions.values()
     )
     return " ".join(
-        f"{LETTERS[each.rendition.processing]}:{''.join(edit.names_of(each))}"
-        f"{'*' * (each.rendition.result.sha256 == 'new')}"
-        for each in edit.jobs.values()
+        f"{LETTERS[each.processing]}:{''.join(edit.names_of(each))}{'*' * (each.result.sha256 == 'new')}"
+        for each in edit.renditions.values()
     )
 
 
@@ -131,7 +130,7 @@ def test_a_later_request_cancels_the_names_remake(way):
     else:
         remove_name(edit, "y", None)
 
-    assert edit.named("z").rendition.remake is None
+    assert edit.named("z").remake is None
 
 
 def test_a_picture_is_freed_only_if_it_is_the_one_that_was_checked():

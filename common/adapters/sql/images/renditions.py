@@ -76,7 +76,7 @@ class SqlRenditionStore:
                     job = await self._retry(connection, job, new.rendition.expected_bytes, max_stored_bytes)
                 rendition_rows = (await connection.execute(LOCKING_RENDITIONS, image)).mappings().all()
                 edit = to_edit(image_row, rendition_rows, new.created_at)
-                give_name(edit, name, edit.jobs[job.id], max_renditions)
+                give_name(edit, name, edit.renditions[job.id], max_renditions)
                 await self._store_edit(connection, edit, due_in, max_stored_bytes)
         return job
 
