@@ -11,9 +11,10 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.columns import first_or_none
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import to_job, to_jobs, to_rendition, to_upload
+from common.adapters.sql.images.edit_writer import EditWriter
 from common.adapters.sql.images.joins import join_image
 from common.adapters.sql.images.owner_limits import OwnerLimiter, check_quota
-from common.adapters.sql.images.remakes import LOCKING_IMAGE, LOCKING_RENDITIONS, SqlRemakeStore, to_edit
+from common.adapters.sql.images.remakes import LOCKING_IMAGE, LOCKING_RENDITIONS, to_edit
 from common.adapters.sql.images.rows import inserting_renditions, new_rendition_rows
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.job_change import change_jobs_in
@@ -36,7 +37,7 @@ class SqlRenditionStore:
     def __init__(self, database: Database, limiter: OwnerLimiter) -> None:
         self._db = database
         self._limiter = limiter
-        self._edits = SqlRemakeStore(database)
+        self._writer = EditWriter(database)
         self._locking_image = database.prepared(_LOCKING_UNTRASHED)
         self._adding = database.prepared(inserting_renditions(database))
         joined, image = join_image(RENDITIONS, is_postgres=database.is_postgres)
@@ -135,5 +136,5 @@ class SqlRenditionStore:
     ) -> None:
         if edit.more_bytes:
             await check_quota(connection, edit.upload.owner, edit.more_bytes, max_bytes)
-        for statement, parameters in self._edits.writes(edit, due_in):
+        for statement, parameters in self._writer.writes(edit, due_in):
             await statement.one(connection, parameters)
