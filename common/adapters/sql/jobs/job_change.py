@@ -73,8 +73,14 @@ async def change_jobs(db: Database, change: Update) -> list[Job]:
         return await change_jobs_in(db, connection, change)
 
 
+async def change_job(db: Database, change: Update) -> Job | None:
+    """Does the same for a change of at most one job."""
+    changed = await change_jobs(db, change)
+    return changed[0] if changed else None
+
+
 async def change_jobs_in(db: Database, connection: AsyncConnection, change: Update) -> list[Job]:
-    """Does the same in the connection's transaction."""
+    """Does what `change_jobs` does, in the connection's transaction."""
     rows = (await connection.execute(_returning_jobs(db, change))).mappings().all()
     if db.is_postgres:
         return _by_id([_with_own_image(row) for row in rows])

@@ -191,6 +191,12 @@ def failing(db: Database, job_id: UUID, fence: int, failure: Failure, due_in: ti
     return fenced(job_id, fence).where(_C.outcome.is_(None)).values(columns)
 
 
+def finishing(job_id: UUID, fence: int) -> Update:
+    """Ends a failed job whose dead letter is confirmed."""
+    is_failing = unindexed(is_in(JobState.FAILING))
+    return update(RENDITIONS).where(_C.id == job_id, _C.fence == fence, is_failing).values(NO_JOB)
+
+
 def failed_columns(db: Database, failure: Failure) -> dict[str, Any]:
     changed = new_version(db)
     return {
