@@ -8,7 +8,7 @@ import asyncio
 from datetime import timedelta
 
 from common.domain.images.rendition import Cause, DelayCode, Failure, Remake, Result
-from common.domain.jobs.job import Job, RetryPolicy
+from common.domain.jobs.job import Check, Job, RetryPolicy
 from common.domain.jobs.report import Tally
 from common.errors import Unavailable
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log, stage
@@ -42,12 +42,10 @@ DEAD_LETTER_GRACE = timedelta(seconds=10)
 STORE_AGAIN_SECONDS = 1.0
 
 
-async def complete_job(
-    ports: Ports, tally: Tally, job: Job, result: Result, completions: Completions
-) -> EndedJob | None:
-    """Completes the job's row with its stored result.
+async def complete_job(ports: Ports, tally: Tally, job: Job, result: Result, completions: Completions) -> None:
+    """Completes the job with its stored result, and announces that.
 
-    Returns None, and deletes the result, if the image is gone or another worker has taken the job over.
+    Deletes the result instead if the image is gone or another worker has taken the job over.
     """
     with stage("complete"):
         ended = await completions.complete(job, result)
@@ -56,14 +54,21 @@ async def complete_job(
         PROCESSED.labels("fenced").inc()
         log.warning("result dropped: the image is gone or was taken over", attempt=job.rendition.attempts)
         await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
-        return None
+        return
 
     PROCESSED.labels("completed").inc()
     tally.completed += 1
-    return ended
+    await _announce_end(ports, job, ended)
+    log.info(
+        "image completed",
+        attempt=job.rendition.attempts,
+        width=result.width,
+        height=result.height,
+        size_bytes=0 if isinstance(job.task, Check) else result.size_bytes,
+    )
 
 
-async def announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
+async def _announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
     """Updates the cached status, and wakes the readers who wait for it, and the remakes. Also measures the job."""
     rendition = ended.job.rendition
     ATTEMPTS.labels(rendition.status).observe(rendition.attempts)
@@ -214,7 +219,7 @@ async def _fail(ports: Ports, tally: Tally, job: Job, failure: Failure, error: s
 
     PROCESSED.labels(failure.code).inc()
     tally.failed += 1
-    await announce_end(ports, job, ended)
+    await _announce_end(ports, job, ended)
     log.warning("image failed", code=failure.code, detail=failure.detail, attempt=job.rendition.attempts)
 
     try:

@@ -7,7 +7,7 @@ rendition. Renditions that only links have asked for have no name.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from datetime import datetime
 from enum import StrEnum
 from uuid import UUID
@@ -173,6 +173,9 @@ class Rendered:
     height: int
     color: str | None = None
     thumbhash: str | None = None
+
+    def stored_as(self, key: str) -> "Result":
+        return Result(key=key, **{each.name: getattr(self, each.name) for each in fields(Rendered)})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
