@@ -1,6 +1,6 @@
 """Any history of calls shows users the same in SQLite and in PostgreSQL.
 
-tests/support/histories has the parts. To try more histories, raise SEEDS.
+tests/support/histories has the parts. To try more histories, widen SEEDS.
 """
 
 import pytest
@@ -11,7 +11,7 @@ from tests.support.histories.promises import check_promises, check_same
 from tests.support.histories.steps import history
 from tests.support.memory_stores import MemoryStores
 
-SEEDS = 6
+SEEDS = range(5, 11)
 LENGTH = 120
 
 pytestmark = pytest.mark.slow
@@ -24,7 +24,7 @@ async def observed(steps, folder, stores):
 
 
 @pytest.mark.parametrize("images", ["postgres"], indirect=True)
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", SEEDS)
 async def test_both_databases_show_the_same(images, tmp_path, seed):
     steps = history(seed, LENGTH)
 
@@ -37,7 +37,7 @@ async def test_both_databases_show_the_same(images, tmp_path, seed):
 
 async def test_the_histories_reach_every_state(tmp_path):
     """A driver whose calls are all refused would find no differences either."""
-    runs = [await observed(history(seed, LENGTH), tmp_path, MemoryStores()) for seed in range(SEEDS)]
+    runs = [await observed(history(seed, LENGTH), tmp_path, MemoryStores()) for seed in SEEDS]
     images = [image for run in runs for seen in run for image in seen["images"].values()]
     jobs = [job for run in runs for seen in run for job in seen["jobs"].values()]
 
