@@ -56,7 +56,7 @@ POOLS = {
     "jobs": _methods(
         changes="cancel claim claim_batch claim_others complete complete_batch fail finish release renew requeue "
         "retry_failed",
-        reads="next_accounts",
+        reads="next_lanes",
     ),
     "dispatch": _methods(
         searches="waiting_for_others",

@@ -11,9 +11,9 @@ from uuid import UUID
 
 from common.domain.images.image import Image
 from common.domain.images.rendition import Cause, Failure, Result
-from common.domain.jobs.job import Account, Job
+from common.domain.jobs.job import Job, Lane
 
-# See `JobStore.next_accounts`.
+# See `JobStore.next_lanes`.
 NEXT_TURNS = 100
 # Larger batches save little more, and an urgent job would wait behind them.
 MAX_BATCH = 4
@@ -41,7 +41,7 @@ class JobStore(Protocol):
     """Each method is one transaction, except `claim_batch` and `cancel`.
 
     A job *waits* from `add`, `add_rendition` or `mark_queued` until it is claimed, unless it is quarantined. It then
-    has a *turn*: the larger of the lowest waiting turn and its account's last one, plus its cost (see
+    has a *turn*: the larger of the lowest waiting turn and its lane's last one, plus its cost (see
     common/domain/jobs/turn_cost.py). Of a new image's jobs, only the first waits; `claim_others` claims the rest.
 
     A job that is being remade stays completed, and its `remake` takes the statuses. `RemakeStore.edit` ends it.
@@ -63,13 +63,13 @@ class JobStore(Protocol):
         """
 
     async def claim_batch(
-        self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
+        self, lease: timedelta, lane: Lane | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
     ) -> list[Job]:
-        """Claims the waiting job with the lowest turn, of any account or of this one.
+        """Claims the waiting job with the lowest turn, of any lane or of this one.
 
         Concurrent calls get different jobs.
 
-        If that job's account has a waiting job of higher priority, this claims the oldest of the highest priority
+        If that job's lane has a waiting job of higher priority, this claims the oldest of the highest priority
         instead, and the two trade turns.
         If no job waits, or other statements have locked those that do, this claims `otherwise`, unless it is
         quarantined.
@@ -79,8 +79,8 @@ class JobStore(Protocol):
         claimed alone.
         """
 
-    async def next_accounts(self) -> list[Account]:
-        """Returns the accounts that have one of the lowest NEXT_TURNS turns, in the order of their first."""
+    async def next_lanes(self) -> list[Lane]:
+        """Returns the lanes that have one of the lowest NEXT_TURNS turns, in the order of their first."""
 
     async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
         """Extends the lease to `lease` from now."""

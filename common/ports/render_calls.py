@@ -13,7 +13,7 @@ from typing import Protocol, overload
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
 from common.domain.jobs.forecast import pictures_per_process
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.sources.optimizations import Optimizations
 from common.errors import Unavailable
 from common.ports.renderer import Measured
@@ -47,14 +47,14 @@ class PassedCallPolicy(Protocol):
 class RenderRequest:
     """What to render, and for whom.
 
-    The gateway has checked that the account may use these files.
+    The gateway has checked that the caller may use these files.
 
     `processing`: its canonical text. `marks`: the file of each of its watermarks.
     `large_key`: where in the processed bucket the worker stores a picture that is too large for a reply.
     `is_quick`, `cpu_seconds`, `optimizations`: as for `Renderer.render`. `tried_by`: that of its last PassedOn.
     """
 
-    account: Account
+    lane: Lane
     original: bytes | Path | RawObject
     processing: str
     large_key: str
@@ -113,7 +113,7 @@ class MeasureRequest:
     Only a sandboxed process parses it, for a few seconds at most.
     """
 
-    account: Account
+    lane: Lane
     original: bytes | Path | RawObject
     page: int = 1
     tried_by: str = ""
@@ -169,7 +169,7 @@ class RenderCalls(Protocol):
 
         If that worker dies or stalls, one more takes it.
 
-        The first reply counts. Accounts are served round-robin. A file must stay as it is until this returns. Raises
+        The first reply counts. Lanes are served round-robin. A file must stay as it is until this returns. Raises
         Unavailable if the handler raises it, or if no worker replies in time. A call that `if_passed_on` resends keeps
         its deadline.
         """

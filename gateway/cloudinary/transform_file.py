@@ -16,7 +16,7 @@ from common.dialects.url_parser import ParsedRequest, UrlParser
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.processings.processing import Processing
 from common.domain.processings.reduced_decoding import possible_reduction
 from common.domain.processings.size_limits import check_full_size, check_size, is_large_jpeg
@@ -89,7 +89,7 @@ class Transformer:
         The damage must be reported in the upload's response, because Cloudinary's clients take a 200 as final. A
         timeout or an outage says nothing about the file, so the upload is then accepted unchecked.
         """
-        call = WorkerCall(payer, Account(str(payer)), CHECK_SECONDS, is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
+        call = WorkerCall(payer, Lane(str(payer)), CHECK_SECONDS, is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
         with suppress(Unavailable):
             failure = await read_on_worker(self._ports, self._limits, call, image, file.content)
             if failure and failure.code is FailureCode.CORRUPT_IMAGE:
@@ -108,7 +108,7 @@ class Transformer:
         check_models(processing, rules)
         _check_keeps_detail(processing, image, rules.limits)
 
-        call = WorkerCall(Payer(image.owner), Account(image.owner), TRANSFORM_SECONDS)
+        call = WorkerCall(Payer(image.owner), Lane(image.owner), TRANSFORM_SECONDS)
         render = await render_on_worker(self._ports, self._limits, call, image, processing, rules, content=file.content)
         reply = render.reply
         if isinstance(reply, Failure):
@@ -195,7 +195,7 @@ class Transformer:
         if not is_later_page:
             return original
         measured = await measure_file(
-            self._ports, self._limits, file.content, Payer(image.owner), Account(image.owner), page
+            self._ports, self._limits, file.content, Payer(image.owner), Lane(image.owner), page
         )
         return replace(original, size=(measured.width, measured.height))
 

@@ -25,7 +25,7 @@ from common.domain.images.labels import Labels
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.upload_options import UploadOptions
 from common.domain.images.window import ALWAYS
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.sources.cloudinary import UploadPreset, version_of
 from common.errors import (
     BadRequest,
@@ -300,7 +300,7 @@ class CloudUploads:
             raise BadRequest(_UNSIGNED_FORMAT_MESSAGE)
         if not self._pictures.source.pdf:
             raise BadRequest(refusal_for(kind))
-        return await measure_file(self._ports, self._limits, file.content, Payer(self._owner), Account(self._owner))
+        return await measure_file(self._ports, self._limits, file.content, Payer(self._owner), Lane(self._owner))
 
     # ---- Storing
 

@@ -15,7 +15,7 @@ from uuid import UUID
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure
-from common.domain.jobs.job import Account, Check
+from common.domain.jobs.job import Check, Lane
 from common.domain.processings.processing import Processing, parse
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import VariantId
@@ -63,7 +63,7 @@ class WorkerCall:
 
     Attributes:
         payer: Whose share of the gateway's limits the call uses.
-        account: Whom the workers charge.
+        lane: Whom the workers charge.
         wait_seconds: The time for getting a slot and a reply. None leaves only the timeout of `ports.renders`.
         is_quick: Passed on to `Renderer.render`, like `cpu_seconds`.
         optimizations: How the worker may depart from the steps to make a lighter file.
@@ -72,7 +72,7 @@ class WorkerCall:
     """
 
     payer: Payer
-    account: Account
+    lane: Lane
     wait_seconds: float | None = None
     is_quick: bool = False
     cpu_seconds: float | None = None
@@ -136,7 +136,7 @@ async def render_on_worker(
         async def render(processing: Processing) -> Render:
             variant_name = key_prefix + processing.canonical
             request = RenderRequest(
-                account=call.account,
+                lane=call.lane,
                 original=original,
                 processing=processing.canonical,
                 marks=tuple(mark.raw_object for mark in marks),
@@ -180,7 +180,7 @@ async def measure_on_worker(
     """
     located = located_original(ports, pdf) if isinstance(pdf, Upload) else nullcontext(pdf)
     async with _in_slot(ports, limits, call) as if_passed_on, located as original:
-        request = MeasureRequest(account=call.account, original=original, page=page, if_passed_on=if_passed_on)
+        request = MeasureRequest(lane=call.lane, original=original, page=page, if_passed_on=if_passed_on)
         reply = await ports.renders.call(request)
     await _charge(call, reply)
     return reply

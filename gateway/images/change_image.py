@@ -7,7 +7,7 @@ from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.image import Image
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
@@ -31,9 +31,7 @@ async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, f
         if not await needs_decode_check(ports, found, change):
             return await _apply(ports, principal, found, change)
     # Only a readable file may take the key of a source's copy. Other changes go on while a worker reads it.
-    failure = await read_on_worker(
-        ports, limits, WorkerCall(principal.payer, Account(found.owner), WAIT_SECONDS), found
-    )
+    failure = await read_on_worker(ports, limits, WorkerCall(principal.payer, Lane(found.owner), WAIT_SECONDS), found)
     async with limits.changes.slot(principal.payer):
         return await _apply(ports, principal, found, replace(change, is_readable=failure is None))
 

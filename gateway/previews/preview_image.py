@@ -12,7 +12,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.delivery.link import parse_link_steps
 from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.processings.processing import Processing
 from common.domain.processings.size_limits import check_full_size
 from common.domain.visibility.missed_areas import check_new_areas
@@ -106,7 +106,7 @@ class Previews:
 
     async def _render(self, caller: Principal, upload: Upload, steps: Processing) -> Render:
         # No row records a large preview, so the sweep removes what a crash leaves.
-        call = WorkerCall(caller.payer, Account(upload.owner))
+        call = WorkerCall(caller.payer, Lane(upload.owner))
         prefix = f"preview {uuid4()} "
         render = partial(
             render_on_worker, self._ports, self._limits, call, upload, steps, self._policy, key_prefix=prefix

@@ -150,7 +150,7 @@ class FileFacts:
         """Has a worker measure a page, and keeps the size or the failure in the image's record."""
         upload, page, visitor = request
         bill = VisitorBill(self._ports, visitor, paid=1)  # `at_page` has paid the advance
-        call = WorkerCall(visitor.payer, visitor.workers_account(upload.owner), LONGEST_WAIT_SECONDS, bill=bill)
+        call = WorkerCall(visitor.payer, visitor.lane(upload.owner), LONGEST_WAIT_SECONDS, bill=bill)
         reply = await measure_on_worker(self._ports, self._limits, call, upload, page)
         if isinstance(reply, Measured):
             with self._records.changing_image(upload.id) as record:

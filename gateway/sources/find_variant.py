@@ -302,7 +302,7 @@ class Variants:
 
         return WorkerCall(
             payer=visitor.source_payer,
-            account=visitor.workers_account(upload.owner),
+            lane=visitor.lane(upload.owner),
             is_quick=True,
             cpu_seconds=cpu_seconds,
             optimizations=request.optimizations,

@@ -49,10 +49,10 @@ async def measure_for_source(
     if not kind.is_taken(source.opt_ins):
         raise _not_shown(kind)
     visitor = Visitor(source, is_signed=not source.public)
-    account = visitor.workers_account(source.owner)
+    lane = visitor.lane(source.owner)
     bill = VisitorBill(ports, visitor, paid=1)
     try:
-        return await measure_file(ports, limits, content, visitor.payer, account, bill=bill)
+        return await measure_file(ports, limits, content, visitor.payer, lane, bill=bill)
     except (UnsupportedMedia, TooLarge):
         await VisitorBill(ports, visitor).charge(UNIT_SECONDS)  # the fetch pays the first unit only if it succeeds
         raise

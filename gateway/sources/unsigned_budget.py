@@ -16,7 +16,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from common.domain.accounts.payer import Party, Payer
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.sources.source import Source
 from common.errors import RateLimited, Unavailable
 from common.observability.telemetry import RATE_UNKNOWN, log
@@ -56,9 +56,9 @@ class Visitor:
         """
         return Payer(self.source.owner, self.payer.party, self.source.name)
 
-    def workers_account(self, owner: str) -> Account:
-        """Returns the account that the workers charge for a picture of this owner."""
-        return Account(owner, is_linked=True, is_unsigned=not self.is_signed)
+    def lane(self, owner: str) -> Lane:
+        """Returns the lane that the workers charge for a picture of this owner."""
+        return Lane(owner, is_linked=True, is_unsigned=not self.is_signed)
 
 
 @asynccontextmanager

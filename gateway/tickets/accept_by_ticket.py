@@ -12,7 +12,7 @@ from common.domain.accounts.ticket import Ticket
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import Image
 from common.domain.images.upload_options import stored_options
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.errors import InvalidParameter, TicketExpired, Unavailable
 from common.formats import Format
 from common.ports import Ports
@@ -97,7 +97,7 @@ async def _measure_for_holder(
             return Measured(width=earlier.width, height=earlier.height, pages=earlier.pages, duration=earlier.duration)
     await paid.tickets.reserve_upload(ticket.id, image_id, filename)
     try:
-        measured = await measure_file(ports, limits, file.content, payer, Account(str(payer)))
+        measured = await measure_file(ports, limits, file.content, payer, Lane(str(payer)))
         options.check_large_enough(measured.width, measured.height)
     except (Unavailable, InvalidParameter):
         with suppress(Unavailable, TicketExpired):

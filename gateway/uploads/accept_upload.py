@@ -14,7 +14,7 @@ from common.domain.images.image import DEFAULT_NAME, Image, Upload
 from common.domain.images.key_state import holding
 from common.domain.images.rendition import Measured
 from common.domain.images.upload_options import UploadOptions
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.processings.cost import MarkSizes
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
 from common.domain.processings.processing import Processing
@@ -123,7 +123,7 @@ async def _measure_on_worker(
 ) -> Measured:
     if request.measure:
         return await request.measure(image_id, kind)
-    return await measure_file(ports, limits, request.file.content, request.payer, Account(request.owner))
+    return await measure_file(ports, limits, request.file.content, request.payer, Lane(request.owner))
 
 
 def count_accepted(image: Image) -> None:

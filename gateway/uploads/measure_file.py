@@ -9,7 +9,7 @@ from uuid import UUID
 
 from common.domain.accounts.payer import Payer
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format
 from common.ports import Ports
@@ -29,17 +29,17 @@ async def measure_file(
     limits: WorkLimits,
     content: bytes | Path,
     payer: Payer,
-    account: Account,
+    lane: Lane,
     page: int = 1,
     bill: Bill | None = None,
 ) -> Measured:
     """Returns the size of the file's picture, or of a PDF's page.
 
-    It takes a gateway slot of `payer`, and the workers charge `account`.
+    It takes a gateway slot of `payer`, and the workers charge `lane`.
     Raises UnsupportedMedia if it is damaged, needs a password or an extra that the worker lacks. Raises TooLarge, and
     Unavailable if no worker replies in time.
     """
-    reply = await measure_on_worker(ports, limits, WorkerCall(payer, account, bill=bill), content, page)
+    reply = await measure_on_worker(ports, limits, WorkerCall(payer, lane, bill=bill), content, page)
     if isinstance(reply, Failure):
         if reply.code in (FailureCode.CORRUPT_IMAGE, FailureCode.MISSING_EXTRA):
             raise UnsupportedMedia(reply.detail)

@@ -17,7 +17,7 @@ from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.processings.processing import parse
 from common.errors import (
     FileLost,
@@ -156,7 +156,7 @@ async def test_a_new_upload_goes_before_a_low_remake_and_a_visitors_has_its_own_
 
     await repair_result(shelf.ports, image.first, STALE, is_request=True, is_for_link=True)
 
-    assert await shelf.images.next_accounts() == [Account("alice", is_linked=True)]
+    assert await shelf.images.next_lanes() == [Lane("alice", is_linked=True)]
 
 
 async def test_requests_repair_once_in_ten_minutes_and_never_without_the_original(shelf):

@@ -28,7 +28,7 @@ from common.config.settings import load
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import TRAILER_BYTES, Variant
 from common.errors import PassedOn, Unavailable
@@ -49,7 +49,7 @@ between_processes = pytest.mark.parametrize("stack", ["redis", "table"], indirec
 
 
 def request_for(name, owner="ann", original=b"pixels"):
-    return RenderRequest(account=Account(owner), original=original, processing=name, large_key=f"large/{name}")
+    return RenderRequest(lane=Lane(owner), original=original, processing=name, large_key=f"large/{name}")
 
 
 async def until_overdue(lines, count):
@@ -187,7 +187,7 @@ async def test_a_worker_gets_the_request_and_the_gateway_its_reply(stack, tmp_pa
     marks = (RawObject("mark", 1, "1" * 64),)
     request = replace(
         request_for("a"),
-        account=Account("änn", True, True),
+        lane=Lane("änn", True, True),
         marks=marks,
         is_quick=True,
         cpu_seconds=1.5,
@@ -208,9 +208,9 @@ async def test_a_worker_gets_the_request_and_the_gateway_its_reply(stack, tmp_pa
 @everywhere
 async def test_a_worker_measures_a_file(stack):
     worker = stack.start_worker()
-    request = MeasureRequest(account=Account("ann", True), original=b"%PDF-", page=3)
+    request = MeasureRequest(lane=Lane("ann", True), original=b"%PDF-", page=3)
     assert await stack.gateway.call(request) == Measured(width=5, height=3, pages=9)
-    assert worker.seen[0].account == request.account
+    assert worker.seen[0].lane == request.lane
 
 
 @everywhere
@@ -536,7 +536,7 @@ async def test_passed_calls_free_the_gateways_slots_have_a_limit_and_end_when_th
 
     def measure(page):
         return asyncio.create_task(
-            measure_on_worker(ports, limits, WorkerCall(Payer("ann"), Account("ann")), b"%PDF-", page)
+            measure_on_worker(ports, limits, WorkerCall(Payer("ann"), Lane("ann")), b"%PDF-", page)
         )
 
     async def are_resent():

@@ -327,7 +327,7 @@ async def test_a_link_does_not_take_its_owners_rendition_out_of_its_queue(images
         await images.add_rendition(row, None, HOUR, 10)
         await images.mark_queued(row.id, row.fence, HOUR)
 
-    found = await images.claim_next(HOUR, own.account)
+    found = await images.claim_next(HOUR, own.lane)
 
     assert found is not None
     assert found.id == own.id

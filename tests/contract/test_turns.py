@@ -10,7 +10,7 @@ from sqlalchemy import update
 from common.adapters.sql.images.tables import RENDITIONS
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, Account, jobs_of
+from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, Lane, jobs_of
 from common.domain.jobs.turn_cost import estimated_seconds
 from common.ports.job_store import NEXT_TURNS
 from common.ports.upkeep import DueWork
@@ -185,7 +185,7 @@ async def test_deleted_claimed_and_deadly_jobs_do_not_wait(images):
         [taken] = await images.take_due(1, PAST)
     await images.mark_queued(deadly.id, taken.fence, HOUR)
 
-    assert (await images.claim_next(HOUR), await images.next_accounts()) == (None, [])
+    assert (await images.claim_next(HOUR), await images.next_lanes()) == (None, [])
     assert await images.claim(deadly.id, HOUR) is not None
 
 
@@ -207,22 +207,22 @@ async def test_concurrent_claims_get_every_job_once(images):
     taken = []
 
     async with asyncio.timeout(60):
-        while await images.next_accounts():
+        while await images.next_lanes():
             taken += filter(None, await asyncio.gather(*(images.claim_next(HOUR) for _ in range(15))))
 
     assert sorted(ids(taken)) == ids(waiting)
 
 
-async def test_next_accounts_are_those_of_the_lowest_turns(images):
+async def test_next_lanes_are_those_of_the_lowest_turns(images):
     small = await backlog(images, NEXT_TURNS, width=10, height=10)
     await added(images, owner="bob", width=10, height=10, **LINK)
     # A JPEG of this size would be cheap, because it is decoded at a reduced size.
     large = await added(images, owner="carol", width=9000, height=9000, content_type="image/png")
     assert estimated_seconds(large) > sum(map(estimated_seconds, small))
 
-    assert await images.next_accounts() == [Account("alice"), Account("bob", is_linked=True)]
-    assert (await images.claim_next(HOUR, Account("carol"))).owner == "carol"
-    assert await images.claim_next(HOUR, Account("bob")) is None
+    assert await images.next_lanes() == [Lane("alice"), Lane("bob", is_linked=True)]
+    assert (await images.claim_next(HOUR, Lane("carol"))).owner == "carol"
+    assert await images.claim_next(HOUR, Lane("bob")) is None
 
 
 async def test_only_the_next_jobs_that_have_waited_long_are_taken(images):
@@ -234,7 +234,7 @@ async def test_only_the_next_jobs_that_have_waited_long_are_taken(images):
     minute = timedelta(minutes=1)
     assert ids(await images.take_waiting(minute, HOUR, 3)) == ids(waiting[:2])  # one of these turns is Bob's
     assert ids(await images.take_waiting(minute, HOUR, 10)) == ids(waiting[2:])
-    assert ids(await claims(images, 3, account=Account("alice"))) == ids(waiting)
+    assert ids(await claims(images, 3, lane=Lane("alice"))) == ids(waiting)
 
 
 async def test_stale_jobs_are_due_only_if_they_are_stranded(images):

@@ -27,7 +27,7 @@ async def measure(source, *_):
 async def office(**fields):
     """Runs a shop whose requests to measure are recorded.
 
-    `measured`: the account of each request to measure.
+    `measured`: the lane of each request to measure.
 
     `is_down`: no worker replies to those.
     """
@@ -38,7 +38,7 @@ async def office(**fields):
             if isinstance(request, MeasureRequest):
                 if world.is_down:
                     raise Unavailable("workers", "no worker has replied")
-                world.measured.append(request.account)
+                world.measured.append(request.lane)
             return await call(request)
 
         world.ports.renders.call = noting

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import yaml
 
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.jobs.report import Tally
 from common.observability.telemetry import UNFINISHED, WORKERS_WANTED
 from common.ports.upkeep import Backlog
@@ -123,7 +123,7 @@ class Cluster:
                     continue
                 self.waits.append(self._time - self._queue.popleft())
                 self._rendering += 1
-                async with slots.slot(Account("shop")):
+                async with slots.slot(Lane("shop")):
                     await asyncio.sleep(self._render_seconds)
                 self._rendering -= 1
 

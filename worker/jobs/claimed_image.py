@@ -1,6 +1,6 @@
 """The jobs of one image that a worker has claimed together, so that it fetches the original only once.
 
-The image has the worker for a time slice. After that, its remaining jobs are released if other accounts are waiting.
+The image has the worker for a time slice. After that, its remaining jobs are released if other lanes are waiting.
 """
 
 import asyncio
@@ -132,7 +132,7 @@ class ClaimedImage:
         return others
 
     def _fits_time_slice(self, job: Job, slice_ends_at: float) -> bool:
-        """Returns whether the job may run even if other accounts wait."""
+        """Returns whether the job may run even if other lanes wait."""
         # If decoding was slow, the time slice is extended, so that another worker needn't repeat it.
         was_slow_to_decode = self.files.kept_until > slice_ends_at
         if was_slow_to_decode:
@@ -145,10 +145,10 @@ class ClaimedImage:
 
     async def _delays_nobody(self, job: Job) -> bool:
         """Returns whether no job waits that this one should give way to."""
-        waiting_accounts = await self._ports.jobs.next_accounts()
-        if job.account.is_linked:
-            return not waiting_accounts  # a link also gives way to its owner's newer links
-        return all(account == job.account for account in waiting_accounts)
+        waiting_lanes = await self._ports.jobs.next_lanes()
+        if job.lane.is_linked:
+            return not waiting_lanes  # a link also gives way to its owner's newer links
+        return all(lane == job.lane for lane in waiting_lanes)
 
     @asynccontextmanager
     async def _keeping_unbegun(self) -> AsyncIterator[None]:

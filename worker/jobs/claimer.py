@@ -154,9 +154,9 @@ class Claimer:
     async def _claim_for_spare(self, store: JobStore, lease: timedelta) -> list[Job]:
         """Claims a job of an owner who has none on this worker. If there is none, the next poll comes later."""
         self._poll_seconds = min(_POLL_GROWTH * self._poll_seconds, MAX_POLL_SECONDS)
-        waiting_accounts = await store.next_accounts()
-        other_accounts = [account for account in waiting_accounts if account.owner not in self.held.owners]
-        jobs = await store.claim_batch(lease, other_accounts[0]) if other_accounts else []
+        waiting_lanes = await store.next_lanes()
+        other_lanes = [lane for lane in waiting_lanes if lane.owner not in self.held.owners]
+        jobs = await store.claim_batch(lease, other_lanes[0]) if other_lanes else []
 
         if jobs:
             self._poll_seconds = POLL_SECONDS

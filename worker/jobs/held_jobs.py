@@ -102,13 +102,13 @@ class HeldJobs:
             self._forecast.learn_from_fetch(now() - claim.claimed_at)
         async with AsyncExitStack() as slot:
             async with self._waiting(claim):
-                await slot.enter_async_context(self.renders.slot(job.account))
+                await slot.enter_async_context(self.renders.slot(job.lane))
                 while len(sizes := self._result_sizes) > self.processes and self._exceeds_limits(
                     len(sizes), sum(sizes)
                 ):
                     await slot.aclose()  # gateways' requests may not need the store
                     await self.changed.wait()
-                    await slot.enter_async_context(self.renders.slot(job.account))
+                    await slot.enter_async_context(self.renders.slot(job.lane))
             claim.begin(job)
             if job.rendition.asked_by is AskedBy.LINK:
                 self.notify()  # after the image's last link, the worker claims ahead again

@@ -102,7 +102,7 @@ class JobRunner:
         if not (other_jobs and message.queue and self._claimer.is_idle):
             return
         with suppress(Unavailable):  # the dispatcher sends messages again, too
-            are_jobs_waiting = bool(await self._ports.jobs.next_accounts())
+            are_jobs_waiting = bool(await self._ports.jobs.next_lanes())
             if are_jobs_waiting and self._claimer.is_idle:
                 # The new message names a job that no longer waits, so its receiver runs this check too.
                 await self._ports.queue.publish(replace(message, job_id=other_jobs[0].id), message.queue)

@@ -1,4 +1,4 @@
-"""Shares a worker's render processes between accounts, for jobs and for gateways' requests alike."""
+"""Shares a worker's render processes between lanes, for jobs and for gateways' requests alike."""
 
 import asyncio
 import math
@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.jobs.report import AVERAGE_SECONDS
 
 
@@ -15,13 +15,13 @@ class RenderSlots:
 
     Unsigned work doesn't count against its owner's other work.
 
-    A free slot goes to the waiting account that has fewest. Ties are served round-robin.
+    A free slot goes to the waiting lane that has fewest. Ties are served round-robin.
     """
 
     def __init__(self, count: int) -> None:
         self.count = count
-        self._holders: list[Account] = []
-        self._waiting: dict[Account, deque[asyncio.Event]] = {}
+        self._holders: list[Lane] = []
+        self._waiting: dict[Lane, deque[asyncio.Event]] = {}
         self._busy_seconds = self._counted_at = 0.0
         self._load = self._grants_per_second = 0.0
 
@@ -39,10 +39,10 @@ class RenderSlots:
         return self._load, self._grants_per_second
 
     @asynccontextmanager
-    async def slot(self, account: Account) -> AsyncIterator[None]:
+    async def slot(self, lane: Lane) -> AsyncIterator[None]:
         """Waits for a slot, and holds it."""
         granted = asyncio.Event()
-        self._waiting.setdefault(account, deque()).append(granted)
+        self._waiting.setdefault(lane, deque()).append(granted)
         self._grant()
         try:
             await granted.wait()
@@ -50,9 +50,9 @@ class RenderSlots:
         finally:
             if granted.is_set():
                 self._count_time()
-                self._holders.remove(account)
+                self._holders.remove(lane)
             else:
-                self._dequeue(account, granted)
+                self._dequeue(lane, granted)
             self._grant()
 
     def _count_time(self) -> None:
@@ -66,25 +66,25 @@ class RenderSlots:
         self._counted_at = now
 
     def _grant(self) -> None:
-        while account := min(filter(self._has_slot_for, self._waiting), key=self._holders.count, default=None):
-            # Moves the account to the end, because `min` takes the first of equals.
-            queue = self._waiting[account] = self._waiting.pop(account)
+        while lane := min(filter(self._has_slot_for, self._waiting), key=self._holders.count, default=None):
+            # Moves the lane to the end, because `min` takes the first of equals.
+            queue = self._waiting[lane] = self._waiting.pop(lane)
             self._count_time()
-            self._holders.append(account)
+            self._holders.append(lane)
             self._grants_per_second += 1 / AVERAGE_SECONDS
             queue[0].set()
-            self._dequeue(account, queue[0])
+            self._dequeue(lane, queue[0])
 
-    def _dequeue(self, account: Account, granted: asyncio.Event) -> None:
-        self._waiting[account].remove(granted)
-        if not self._waiting[account]:
-            del self._waiting[account]
+    def _dequeue(self, lane: Lane, granted: asyncio.Event) -> None:
+        self._waiting[lane].remove(granted)
+        if not self._waiting[lane]:
+            del self._waiting[lane]
 
-    def _has_slot_for(self, account: Account) -> bool:
-        spare = 0 if any(_keeps_from_spare(holder, account) for holder in self._holders) else 1
+    def _has_slot_for(self, lane: Lane) -> bool:
+        spare = 0 if any(_keeps_from_spare(holder, lane) for holder in self._holders) else 1
         return len(self._holders) < self.count + spare
 
 
-def _keeps_from_spare(holder: Account, account: Account) -> bool:
-    """Whether an account that has a slot keeps another one from getting the spare slot."""
-    return holder.owner == account.owner and (account.is_unsigned or not holder.is_unsigned)
+def _keeps_from_spare(holder: Lane, lane: Lane) -> bool:
+    """Whether a lane that has a slot keeps another one from getting the spare slot."""
+    return holder.owner == lane.owner and (lane.is_unsigned or not holder.is_unsigned)

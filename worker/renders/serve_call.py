@@ -61,7 +61,7 @@ class RequestRenderer:
         try:
             async with (
                 passing_on(self._ports, self._renderer, request.tried_by, can_wait=False),
-                self._started.slot(request.account),
+                self._started.slot(request.lane),
             ):
                 with IN_PROGRESS.track_inprogress(), full_disk_is_an_outage(), temporary_paths() as new_path:
                     try:
@@ -105,19 +105,19 @@ class RequestRenderer:
                 original = await fetch_file(ports, original, new_path)
             fetch_seconds = time.monotonic() - began
         if isinstance(request, MeasureRequest):
-            async with self._slots.slot(request.account):
-                return await self._renderer.measure(original, request.account.owner, MEASURE_SECONDS, request.page)
+            async with self._slots.slot(request.lane):
+                return await self._renderer.measure(original, request.lane.owner, MEASURE_SECONDS, request.page)
         steps = parse_cached(request.processing)
         target = ResultBuffer(new_path)
         marks = [await self._marks.fetch(ports, each, new_path) for each in request.marks]
-        async with self._slots.slot(request.account):
+        async with self._slots.slot(request.lane):
             began = time.monotonic()
             with stage("render"):
                 rendered = await self._renderer.render(
                     original,
                     target,
                     steps,
-                    request.account.owner,
+                    request.lane.owner,
                     marks,
                     cpu_seconds=request.cpu_seconds,
                     is_quick=request.is_quick,

@@ -155,10 +155,10 @@ class RedisCallQueue:
             await self.remove(call_id)
         return bool(await self._run("probe"))
 
-    async def add(self, call_id: UUID, account: str, message: bytes, seconds: float) -> None:
+    async def add(self, call_id: UUID, lane: str, message: bytes, seconds: float) -> None:
         self._listen()
         self._replies[_reply_text(call_id)] = asyncio.Event()
-        await self._run("add", call_id, account, message, int(seconds * 1000))
+        await self._run("add", call_id, lane, message, int(seconds * 1000))
 
     async def collect(self, call_id: UUID) -> bytes | NoReply:
         replied = self._replies[_reply_text(call_id)]

@@ -34,6 +34,7 @@ from common.adapters.sql.jobs.render_queue import SqlCallQueue
 from common.domain.accounts.ticket import INCOMING
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure
+from common.domain.jobs.job import Lane
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.observability.tracing import traceparent
@@ -235,11 +236,11 @@ class RemoteRenderCalls:
     async def _send(
         self, queue: CallQueue, request: AnyRequest, overdue: Overdue, file: bytes
     ) -> AnyReply | Outage | _Withdrawn | None:
-        account = hashlib.blake2b(repr(request.account).encode(), digest_size=8).hexdigest()
+        lane = _name_in_queue(request.lane)
         call_id = uuid4()
         reply: bytes | NoReply = NoReply.WAITING
         try:
-            await queue.add(call_id, account, messages.encode(_message_of(request), file), self._timeout_seconds)
+            await queue.add(call_id, lane, messages.encode(_message_of(request), file), self._timeout_seconds)
             while reply in _STILL_OPEN:
                 if late := next((task.result() for task in overdue if task.done() and task.result()), None):
                     return late
@@ -298,20 +299,26 @@ def _describe(key: str, file: bytes | Path) -> RawObject:
         return RawObject(key, opened.tell(), sha256)
 
 
+def _name_in_queue(lane: Lane) -> str:
+    # Releases that run side by side must hash the same text, or a lane would get two shares.
+    text = f"Account(owner={lane.owner!r}, is_linked={lane.is_linked}, is_unsigned={lane.is_unsigned})"
+    return hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
+
+
 def _message_of(request: AnyRequest) -> RenderMessage | MeasureMessage:
     original = request.original if isinstance(request.original, RawObject) else None
     request_id = get_contextvars().get("request_id")
     if isinstance(request, MeasureRequest):
         return MeasureMessage(
             asks="measure",
-            account=request.account,
+            account=request.lane,
             original=original,
             page=request.page,
             request_id=request_id,
             traceparent=traceparent(),
         )
     return RenderMessage(
-        account=request.account,
+        account=request.lane,
         original=original,
         processing=request.processing,
         large_key=request.large_key,

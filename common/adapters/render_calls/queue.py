@@ -14,7 +14,7 @@ from pydantic import TypeAdapter
 
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.sources.optimizations import Optimizations
 from common.ports.renderer import Measured
 
@@ -34,7 +34,7 @@ class NoReply(Enum):
 
 class Taken(NamedTuple):
     call_id: UUID
-    account: str
+    lane: str
     message: bytes
     tried_by: str = ""
 
@@ -47,7 +47,7 @@ class CallQueue(Protocol):
 
     carries_files: bool
 
-    async def add(self, call_id: UUID, account: str, message: bytes, seconds: float) -> None:
+    async def add(self, call_id: UUID, lane: str, message: bytes, seconds: float) -> None:
         """Adds a call, which expires after `seconds`."""
 
     async def collect(self, call_id: UUID) -> bytes | NoReply:
@@ -65,11 +65,11 @@ class CallQueue(Protocol):
         """Waits until it is time for a worker to try `take` again."""
 
     async def take(self, skipped: Collection[str]) -> Taken | None:
-        """Leases a call of the account with the fewest running calls.
+        """Leases a call of the lane with the fewest running calls.
 
         Ties are served round-robin.
 
-        It leaves calls whose account, or a word of whose `tried_by`, is among the `skipped`.
+        It leaves calls whose lane, or a word of whose `tried_by`, is among the `skipped`.
         """
 
     async def renew(self, call_id: UUID) -> None: ...
@@ -94,7 +94,7 @@ class RenderMessage:
     If `original` isn't set, the original's bytes follow the JSON.
     """
 
-    account: Account
+    account: Lane  # the name that other releases read
     original: RawObject | None
     processing: str
     large_key: str
@@ -116,7 +116,7 @@ class MeasureMessage:
     """
 
     asks: Literal["measure"]
-    account: Account
+    account: Lane  # the name that other releases read
     original: RawObject | None
     page: int
     request_id: str | None

@@ -40,14 +40,14 @@ from common.ports.render_calls import (
     WorkerHealth,
 )
 
-# A worker whose processes are busy takes this many more calls, but only from accounts that it isn't serving yet.
+# A worker whose processes are busy takes this many more calls, but only from lanes that it isn't serving yet.
 SPARE_CALLS = 2
 # A busy worker waits this long before it takes a spare call, so that an idle worker can take it first.
 SPARE_DELAY_SECONDS = 0.025
 
 
 class _Call(NamedTuple):
-    account: str
+    lane: str
     has_file: bool
     taken_at: float
 
@@ -95,8 +95,8 @@ async def serve_queue(
                 continue
             if arrival.done():
                 arrival = asyncio.create_task(queue.wait())
-            skipped = {call.account for call in calls.values()} if is_busy else set()
-            # Calls that were taken ahead don't use up other accounts' spare calls.
+            skipped = {call.lane for call in calls.values()} if is_busy else set()
+            # Calls that were taken ahead don't use up other lanes' spare calls.
             has_room = len(calls) < processes + SPARE_CALLS or len(skipped) <= SPARE_CALLS
             if (
                 has_room
@@ -105,7 +105,7 @@ async def serve_queue(
             ):
                 has_file = taken.message.find(b"\n") < len(taken.message) - 1
                 serving = asyncio.create_task(_serve_call(queue, blobs, handle_and_record, taken, health))
-                calls[serving] = _Call(taken.account, has_file, time.monotonic())
+                calls[serving] = _Call(taken.lane, has_file, time.monotonic())
             else:
                 # With a free process and an empty queue, the end of a call changes nothing.
                 await asyncio.wait(
@@ -200,10 +200,10 @@ async def _render_and_reply(
 def _request_in(message: RenderMessage | MeasureMessage, file: bytes, tried_by: str) -> AnyRequest:
     if isinstance(message, MeasureMessage):
         return MeasureRequest(
-            account=message.account, original=message.original or file, page=message.page, tried_by=tried_by
+            lane=message.account, original=message.original or file, page=message.page, tried_by=tried_by
         )
     return RenderRequest(
-        account=message.account,
+        lane=message.account,
         original=message.original or file,
         processing=message.processing,
         large_key=message.large_key,

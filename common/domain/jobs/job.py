@@ -77,7 +77,7 @@ class Check:
 Task = Render | Remake | Check
 
 
-class Account(NamedTuple):
+class Lane(NamedTuple):
     """A party that gets its own share of the workers.
 
     An owner has up to three: their own requests, the visitors of their links, and the visitors who ask their sources
@@ -205,10 +205,10 @@ class Job:
         return self.last_error.at if self.last_error and self.cause_code is code else None
 
     @property
-    def account(self) -> Account:
+    def lane(self) -> Lane:
         task = self.task
         is_linked = task.is_for_link if isinstance(task, Remake) else self.rendition.asked_by is AskedBy.LINK
-        return Account(self.owner, is_linked)
+        return Lane(self.owner, is_linked)
 
     @property
     def message_group(self) -> MessageGroup:

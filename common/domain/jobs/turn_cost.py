@@ -1,4 +1,4 @@
-"""Estimates how long jobs keep a worker busy, so that the scheduler can share the workers fairly among accounts.
+"""Estimates how long jobs keep a worker busy, so that the scheduler can share the workers fairly among lanes.
 
 docs/architecture.md explains the scheduler.
 """
@@ -12,7 +12,7 @@ from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
 
-# An image has a worker for this long. After that, its further renditions give way to other accounts.
+# An image has a worker for this long. After that, its further renditions give way to other lanes.
 TIME_SLICE_SECONDS = 1.0
 # The time that a job spends on statements, requests and messages.
 OVERHEAD_SECONDS = 0.005

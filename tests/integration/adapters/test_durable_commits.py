@@ -87,7 +87,7 @@ async def test_only_a_sources_bookkeeping_is_written_without_waiting_for_the_dis
         (lambda: store.add_source_copy(copy), lambda: store.add(upload, HOUR)),
         (lambda: store.record("shop", uses, 1, 9), lambda: store.add_rendition(link, None, HOUR, 9)),
         (lambda: store.mark_used("shop", [copy.id], 1), lambda: store.mark_queued(link.id, 0, HOUR)),
-        (lambda: store.lend_placeholders({copy.id: (True, picture)}), lambda: store.claim_next(HOUR, link.account)),
+        (lambda: store.lend_placeholders({copy.id: (True, picture)}), lambda: store.claim_next(HOUR, link.lane)),
         (lambda: store.ports["variants"].remove([variant]), lambda: store.complete(link.id, 1, RESULT)),
     ):
         await of_source()

@@ -25,14 +25,14 @@ from common.adapters.sql.images.folders import FEW_KEYS, NEXT_IMAGES
 from common.adapters.sql.images.image_keys import finish_replacements
 from common.adapters.sql.images.search_index import COMMON_HITS
 from common.adapters.sql.jobs.claim import trading_turns
-from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, ONE, account_name, new_turn
+from common.adapters.sql.jobs.scheduler import OF_LANE, ONE, lane_name, new_turn
 from common.domain.events.webhook import Webhook
 from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.image_selection import ImageSelection
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.jobs.job_selection import JobSelection
 from common.domain.jobs.report import ListedState
 from common.domain.sources.variant import VariantId
@@ -612,12 +612,12 @@ async def select_new_turn(store: SqlStores, owner: str) -> None:
 
     `explained` leaves the INSERT out.
     """
-    turn = select(new_turn(OF_ACCOUNT, ONE, is_postgres=store.database.is_postgres).label("turn"))
-    await store.database.rows(store.database.prepared(turn), {"of_account": account_name(Account(owner))})
+    turn = select(new_turn(OF_LANE, ONE, is_postgres=store.database.is_postgres).label("turn"))
+    await store.database.rows(store.database.prepared(turn), {"of_lane": lane_name(Lane(owner))})
 
 
 async def trade_turns(store: SqlStores, owner: str, turn: int) -> None:
-    trade = {"of_account": account_name(Account(owner)), "of_turn": turn}
+    trade = {"of_lane": lane_name(Lane(owner)), "of_turn": turn}
     await store.database.rows(store.database.prepared(trading_turns()), trade)
 
 
@@ -628,8 +628,8 @@ OF_TURNS: dict[str, Call] = {
     "trade, of an idle account": lambda store: trade_turns(store, "idle", 19_000),
     "claim_next": lambda store: store.claim_next(HOUR),
     "claim_next, with followers": lambda store: store.claim_batch(HOUR, max_seconds=60),
-    "claim_next, of an account": lambda store: store.claim_next(HOUR, Account("owner-0")),
-    "claim_next, of an idle account": lambda store: store.claim_next(HOUR, Account("nobody")),
+    "claim_next, of an account": lambda store: store.claim_next(HOUR, Lane("owner-0")),
+    "claim_next, of an idle account": lambda store: store.claim_next(HOUR, Lane("nobody")),
     "mark_published": lambda store: store.mark_published(id_of(15_000), HOUR),
 }
 
@@ -660,17 +660,17 @@ async def test_turns_are_given_and_claimed_without_reading_a_backlog(
         for name, call in OF_TURNS.items():
             jobs = MAX_BATCH if name.endswith("followers") else 1
             many += [f"{name}: {each.plan}" for each in await explained(url, call) if each.rows_read > 20 * jobs]
-        [accounts] = await explained(url, lambda store: store.next_accounts())
+        [lanes] = await explained(url, lambda store: store.next_lanes())
 
         assert not many, "\n".join(many)
-        assert accounts.rows_read <= 2 * NEXT_TURNS, accounts.plan
+        assert lanes.rows_read <= 2 * NEXT_TURNS, lanes.plan
 
 
 async def test_a_backlog_does_not_make_postgres_plan_each_upload_and_claim_again(empty: str) -> None:
     await execute(empty, _MANY_ROWS.replace("100000", "10000").replace("n % 1000 = 7", "true"))
     await execute(empty, "ANALYZE images, renditions")
     calls = {name: call for name, call in OF_TURNS.items() if name.startswith(("add", "claim_next"))}
-    calls |= {name: methodcaller(name) for name in ("next_accounts", "due_work")}
+    calls |= {name: methodcaller(name) for name in ("next_lanes", "due_work")}
     assert [name for name, call in calls.items() for each in await explained(empty, call) if not each.is_kept] == []
 
 
@@ -854,7 +854,7 @@ async def _use_images(store: SqlStores) -> None:
     assert await store.complete(plain.id, 2, RESULT)
     await store.add_rendition(rendition_of(plain, "resize:2"), "small", HOUR, 9)
     await store.rendition(plain.id, "resize:2")
-    await store.next_accounts()
+    await store.next_lanes()
     await store.claim_batch(HOUR, max_seconds=60)
 
     key = IdempotencyKey(text=str(plain.id), fingerprint="1")

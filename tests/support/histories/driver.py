@@ -17,7 +17,7 @@ from common.domain.images.key_state import holding
 from common.domain.images.remake import end_remake, request_remake, request_repair, swap_result
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition, Result
 from common.domain.images.reservation import reserve
-from common.domain.jobs.job import Account, new_job
+from common.domain.jobs.job import Lane, new_job
 from common.domain.jobs.job_selection import JobSelection
 from common.domain.sources.fetch import Finding
 from common.domain.sources.variant import VariantId
@@ -145,7 +145,7 @@ class Driver:
             "versions": {str(each.id): each.version for each in images},
             "jobs": {each["id"]: each for each in shown.jobs(jobs)},
             "usage": [shown.plain(await self.stores.usage(owner)) for owner in OWNERS],
-            "next_accounts": shown.plain(await self.stores.next_accounts()),
+            "next_lanes": shown.plain(await self.stores.next_lanes()),
         }
         self.memory.images |= seen["images"]
         self.memory.jobs |= seen["jobs"]
@@ -403,9 +403,9 @@ class Driver:
         return shown.job(claimed), shown.jobs(others)
 
     async def claim_batch(self, job, lease, of_owner, rarely, flag):
-        account = of_owner and Account(of_owner, rarely)
+        lane = of_owner and Lane(of_owner, rarely)
         otherwise = self._job(job, *WAITING)[0] if job % 2 else None
-        claimed = await self.stores.claim_batch(lease * HOUR, account, otherwise=otherwise, max_seconds=60 * flag)
+        claimed = await self.stores.claim_batch(lease * HOUR, lane, otherwise=otherwise, max_seconds=60 * flag)
         return [shown.job(each) for each in claimed]
 
     async def renew(self, job, behind, lease):

@@ -29,7 +29,7 @@ def check_remakes(observations):
         if isinstance(seen["answer"], dict) and (job := seen["jobs"].get(seen["answer"].get("queued"))):
             found = [job[name] for name in ("attempts", "first_error", "last_error", "cause_code")]
             assert found == [0, None, None, None], f"step {number}: {job}"
-            assert job["account"] in seen["next_accounts"], f"step {number}: {job} has no turn"
+            assert job["lane"] in seen["next_lanes"], f"step {number}: {job} has no turn"
 
 
 def check_events(observations):

@@ -21,7 +21,7 @@ OF_RENDITION = (
     *("completed_at", "remake", "remake_failure", "remade_at"),
 )
 OF_JOB = (
-    *("queue", "account", "task", "fence", "outages", "crashes", "is_retried"),
+    *("queue", "lane", "task", "fence", "outages", "crashes", "is_retried"),
     *("first_error", "last_error", "cause_code", "tried_by"),
 )
 

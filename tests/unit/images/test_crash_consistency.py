@@ -667,7 +667,7 @@ READ_ONLY = {
         "images.upload",
         "catalog.job_ids",
         "catalog.images_by_id",
-        "jobs.next_accounts",
+        "jobs.next_lanes",
         "keys.by_key",
         "keys.versions",
         "keys.waiting_copies",

@@ -289,7 +289,7 @@ async def test_a_jobs_progress_causes_no_further_polls_for_the_spare_process(tmp
     async with running(tmp_path) as fleet:
         await fleet.send(40, 1.5)
         await asyncio.sleep(15)
-        with patch.object(fleet.ports.jobs, "next_accounts", wraps=fleet.ports.jobs.next_accounts) as poll:
+        with patch.object(fleet.ports.jobs, "next_lanes", wraps=fleet.ports.jobs.next_lanes) as poll:
             await asyncio.sleep(30)
 
         assert 2 < poll.call_count / 30 < 3.2

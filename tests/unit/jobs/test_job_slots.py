@@ -149,7 +149,7 @@ async def test_a_job_is_claimed_ahead_only_behind_quick_ones(picture, claimed):
 @in_virtual_time
 async def test_a_backlog_of_quick_pictures_needs_no_search_for_other_accounts():
     async with working(1, {"alice": QUICK}) as worker:
-        with patch.object(worker.images, "next_accounts", wraps=worker.images.next_accounts) as searches:
+        with patch.object(worker.images, "next_lanes", wraps=worker.images.next_lanes) as searches:
             await asyncio.sleep(5)
 
     assert (worker.spent["alice"] > 4, searches.call_count) == (True, 0)

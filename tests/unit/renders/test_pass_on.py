@@ -9,7 +9,7 @@ import pytest
 
 from common.domain.images.rendition import FailureCode
 from common.domain.jobs import abilities
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.jobs.report import Tally
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater, Unavailable
@@ -41,7 +41,7 @@ async def is_passed_on(world, error, tried_by="", **peer):
     world.renderer.error = error
     world.images.live_reports = AsyncMock(return_value=[a_report(**peer)])
     request = RenderRequest(
-        account=Account("ann"), original=b"pixels", processing="resize:9", large_key="", tried_by=tried_by
+        lane=Lane("ann"), original=b"pixels", processing="resize:9", large_key="", tried_by=tried_by
     )
     try:
         await RequestRenderer(world.ports, world.renderer, RenderSlots(1), None, Tally()).render(request)

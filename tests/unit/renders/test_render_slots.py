@@ -4,18 +4,18 @@ import asyncio
 
 import pytest
 
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from tests.support.virtual_time import in_virtual_time
 from worker.renders.render_slots import RenderSlots
 
-JOBS = Account("alice", False)
-LINKS = Account("alice", True)
-UNSIGNED = Account("alice", True, True)
+JOBS = Lane("alice", False)
+LINKS = Lane("alice", True)
+UNSIGNED = Lane("alice", True, True)
 
 
-async def render(slots, account, started):
-    async with slots.slot(account):
-        started.append(account)
+async def render(slots, lane, started):
+    async with slots.slot(lane):
+        started.append(lane)
         await asyncio.sleep(1)
 
 
@@ -29,17 +29,17 @@ async def test_jobs_and_requests_of_one_owner_take_turns(flood, other):
 
 
 @in_virtual_time
-async def test_many_accounts_take_turns():
+async def test_many_lanes_take_turns():
     slots = RenderSlots(1)
     started = []
-    accounts = [Account(name, True) for name in "abcde"]
-    await asyncio.gather(*(render(slots, each, started) for each in accounts for _ in range(4)))
-    assert set(started[:8]) == set(accounts)
+    lanes = [Lane(name, True) for name in "abcde"]
+    await asyncio.gather(*(render(slots, each, started) for each in lanes for _ in range(4)))
+    assert set(started[:8]) == set(lanes)
 
 
 @pytest.mark.parametrize(
     ("holder", "other", "at_once"),
-    [(UNSIGNED, LINKS, 2), (LINKS, Account("bob", True), 2), (LINKS, UNSIGNED, 1), (LINKS, JOBS, 1)],
+    [(UNSIGNED, LINKS, 2), (LINKS, Lane("bob", True), 2), (LINKS, UNSIGNED, 1), (LINKS, JOBS, 1)],
 )
 @in_virtual_time
 async def test_spare_slot_is_for_another_owner_or_beside_unsigned_work(holder, other, at_once):

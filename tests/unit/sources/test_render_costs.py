@@ -8,7 +8,7 @@ import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.images.rendition import Failure, FailureCode, Measured
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.jobs.report import Tally
 from common.ports.render_calls import RenderedPicture, RenderRequest
 from tests.support.pictures import photo_jpeg
@@ -52,7 +52,7 @@ async def test_only_two_costly_frames_are_admitted_at_once():
         )
 
         async def costly(request):
-            if request.account.is_unsigned:
+            if request.lane.is_unsigned:
                 held.append(request)
                 await go.wait()
             return replace(await call(request), cpu_seconds=10)
@@ -74,6 +74,6 @@ async def test_worker_measures_pictures_and_failures():
         requests = RequestRenderer(world.ports, pool, RenderSlots(1), world.marks, Tally())
         for original, kind in (photo, RenderedPicture), (photo[: len(photo) // 2], Failure):
             reply = await requests.render(
-                RenderRequest(account=Account("ann"), original=original, processing="resize:99", large_key="large")
+                RenderRequest(lane=Lane("ann"), original=original, processing="resize:99", large_key="large")
             )
             assert (type(reply), type(reply.cpu_seconds)) == (kind, float)

@@ -17,7 +17,7 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.delivery.link import link_path
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, FailureCode
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.processings.processing import parse
 from common.domain.sources.variant import TRAILER_BYTES, Variant
 from common.errors import PictureRefused, RateLimited, RenderInterrupted
@@ -107,9 +107,9 @@ async def test_many_first_requests_cause_one_render_and_no_row_or_message():
             await shown(world, signed(f"{CAT}?w=16"))
             await flush(world)
 
-        assert [(each.processing, each.account, each.is_quick) for each in world.calls] == [
-            ("resize:32|quality:80", Account("alice", True, True), True),
-            ("resize:16|quality:80", Account("alice", True), True),
+        assert [(each.processing, each.lane, each.is_quick) for each in world.calls] == [
+            ("resize:32|quality:80", Lane("alice", True, True), True),
+            ("resize:16|quality:80", Lane("alice", True), True),
         ]
         assert (len(world.images.uploads), world.images.rows, publish.call_count) == (1, {}, 0)
 

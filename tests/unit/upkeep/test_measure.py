@@ -16,7 +16,7 @@ from common.config.settings import Settings
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import Priority
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.domain.jobs.message import JobMessage
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.render_calls import MeasureRequest
@@ -99,7 +99,7 @@ async def test_requests_behind_a_gateways_render_slots_count_in_the_backlog(worl
     async def visit():
         async with slots.slot(Payer("shop")):
             with slots.working():
-                await ports.renders.call(MeasureRequest(account=Account("shop"), original=b"%PDF-", page=1))
+                await ports.renders.call(MeasureRequest(lane=Lane("shop"), original=b"%PDF-", page=1))
 
     visitors = [asyncio.create_task(visit()) for _ in range(110)]
     await asyncio.sleep(0)

@@ -6,7 +6,7 @@ from hashlib import sha256
 import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.ports.render_calls import MEASURE_SECONDS
 from tests.support.gateway import ALICE, ORIGINAL, slug
 from tests.support.pdf_sources import LOCKED, MANUAL, PDF, SLOW, office
@@ -29,7 +29,7 @@ async def test_an_upload_is_measured_and_its_original_is_an_attachment(padding):
             1123,
             1000,
         ]
-        assert world.measured == [Account("alice")]
+        assert world.measured == [Lane("alice")]
         assert (await world.get(ORIGINAL, image["id"])).headers["Content-Disposition"].startswith("attachment")
         assert (await world.upload()).json()["pages"] is None
 
@@ -102,7 +102,7 @@ async def test_measuring_uses_up_an_upload_even_if_the_file_is_refused():
         )
 
         assert sorted(each.status_code for each in responses) == [410, 410, 410, 415, 415]
-        assert world.measured == [Account("ticket holders of alice")] * 2
+        assert world.measured == [Lane("ticket holders of alice")] * 2
 
 
 async def test_a_holder_can_repeat_an_upload_after_an_outage_and_after_its_202():
@@ -125,7 +125,7 @@ async def test_a_source_with_pdf_measures_in_its_visitors_account_and_sends_a_dr
         assert await shown(world, signed(MANUAL) if is_signed else MANUAL) != PDF.decode()
         assert await shown(world, signed(f"{MANUAL}?w=100")) == made(PDF, "resize:100")
 
-        assert world.measured == [Account("alice", is_linked=True, is_unsigned=not is_signed)]
+        assert world.measured == [Lane("alice", is_linked=True, is_unsigned=not is_signed)]
         assert [each["pages"] for each in await images(world)] == [1000]
 
 

@@ -24,14 +24,14 @@ CALLS_PER_HOP = 64
 
 
 class SqliteExecutor:
-    """Runs statements on a SQLite file, with separate lanes for lookups and writes.
+    """Runs statements on a SQLite file, with separate channels for lookups and writes.
 
     `write_lock`: held by whoever writes in this process, because SQLite itself only polls for its lock.
     """
 
     def __init__(self, path: str, time_limit_seconds: float, write_lock: asyncio.Lock) -> None:
-        self._lookups = _Lane(_Reader(path, time_limit_seconds), asyncio.Lock())
-        self._writes = _Lane(_Writer(path, time_limit_seconds), write_lock)
+        self._lookups = _Channel(_Reader(path, time_limit_seconds), asyncio.Lock())
+        self._writes = _Channel(_Writer(path, time_limit_seconds), write_lock)
 
     async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool) -> Sequence[Row]:
         def script() -> Steps[Sequence[Row]]:
@@ -130,7 +130,7 @@ class _Writer(_Reader):
                     self.execute([call])
 
 
-class _Lane:
+class _Channel:
     """Passes calls to a connection's thread."""
 
     def __init__(self, connection: _Reader, lock: asyncio.Lock) -> None:

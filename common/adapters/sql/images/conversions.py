@@ -9,7 +9,7 @@ from uuid import UUID
 from common.adapters.sql.columns import Row
 from common.adapters.sql.images.joins import image_half
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
-from common.adapters.sql.jobs.scheduler import PRIORITIES, URGENCIES, account_name, account_named
+from common.adapters.sql.jobs.scheduler import PRIORITIES, URGENCIES, lane_name, lane_named
 from common.adapters.sql.jobs.states import STATUSES
 from common.domain.images.image import UPLOAD_FIELDS, Image, Original, OriginCopy, Priority, Upload
 from common.domain.images.key_state import key_fields, key_state_of
@@ -155,7 +155,7 @@ def new_rendition_row(job: Job, image_version: int, *, by_source: bool = False) 
 
 
 def scheduling_columns(job: Job) -> dict[str, Any]:
-    return {"account": account_name(job.account), "urgency": URGENCIES[job.queue]}
+    return {"account": lane_name(job.lane), "urgency": URGENCIES[job.queue]}
 
 
 def copy_columns(copy: OriginCopy | None) -> dict[str, Any]:
@@ -254,7 +254,7 @@ def _to_remake(row: Row) -> Remake | None:
         name=row["remake_name"],
         status=STATUSES[row["state"]],
         priority=PRIORITIES[row["urgency"]],
-        is_for_link=account_named(row["account"]).is_linked,
+        is_for_link=lane_named(row["account"]).is_linked,
         reserved_bytes=row["reserved_bytes"],
     )
 

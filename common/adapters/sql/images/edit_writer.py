@@ -19,7 +19,7 @@ from common.adapters.sql.images.conversions import (
 from common.adapters.sql.images.deletions import deletion_rows, inserting_deletions
 from common.adapters.sql.images.rows import telling_jobs
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, RETIRED_RESULTS
-from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
+from common.adapters.sql.jobs.scheduler import OF_LANE, lane_name, new_turn
 from common.adapters.sql.jobs.states import IS_READY, JOB_ID, NO_ERRORS, NO_JOB, NOT_QUARANTINED, OF_IMAGE
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.ids import uuid7
@@ -49,12 +49,12 @@ class EditWriter:
 
         # The parameters of these set the columns of their names.
         changing = update(RENDITIONS).where(_C.id == JOB_ID)
-        turn = new_turn(OF_ACCOUNT, bindparam("turn_cost", type_=_C.cost.type), is_postgres=db.is_postgres)
+        turn = new_turn(OF_LANE, bindparam("turn_cost", type_=_C.cost.type), is_postgres=db.is_postgres)
         offered = {"state": JobState.OFFERED, "turn": turn, "due_at": db.due(), "queued_at": None}
-        moved_turn = case((IS_READY & NOT_QUARANTINED, new_turn(OF_ACCOUNT, _C.cost, is_postgres=db.is_postgres)))
+        moved_turn = case((IS_READY & NOT_QUARANTINED, new_turn(OF_LANE, _C.cost, is_postgres=db.is_postgres)))
         self._changing = db.prepared(changing)
         self._queueing = db.prepared(changing.values(offered | NO_ERRORS))
-        self._changing_account = db.prepared(changing.values(turn=moved_turn))
+        self._changing_lane = db.prepared(changing.values(turn=moved_turn))
         self._changing_image = db.prepared(update(IMAGES).where(IMAGES.c.id == OF_IMAGE))
 
     def writes(self, edit: ImageEdit, due_in: timedelta) -> Iterator[Write]:
@@ -93,7 +93,7 @@ class EditWriter:
         [cost] = turn_costs([job])
         return scheduling_columns(job) | {
             "due_in": self._db.due_in(due_in),
-            "of_account": account_name(job.account),
+            "of_lane": lane_name(job.lane),
             "image_version": image_version,
             "cost": cost,
             "turn_cost": cost,
@@ -101,9 +101,9 @@ class EditWriter:
 
     def _change(self, old: Job, new: Job) -> Write:
         changes = _changes(old, new)
-        if new.account != old.account and not new.rendition.status.is_final:
-            account = account_name(new.account)
-            return self._changing_account, changes | {"account": account, "of_account": account}
+        if new.lane != old.lane and not new.rendition.status.is_final:
+            lane = lane_name(new.lane)
+            return self._changing_lane, changes | {"account": lane, "of_lane": lane}
         if old.state and not new.state:
             return self._changing, changes | NO_JOB
         return self._changing, changes

@@ -23,7 +23,7 @@ from common.adapters.sql.images.locks import locking
 from common.adapters.sql.images.tables import IMAGES, KEYS, RENDITIONS, UPLOAD_FIRST
 from common.adapters.sql.images.trashed_files import FORGETTING_TRASHED, at_key
 from common.adapters.sql.index_order import unindexed
-from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
+from common.adapters.sql.jobs.scheduler import OF_LANE, lane_name, new_turn
 from common.adapters.sql.jobs.states import HAS_JOB, JOB_ID, OF_IMAGE, is_one_of
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.images.deletion import DeletedImage
@@ -131,7 +131,7 @@ async def changed_image(db: Database, connection: AsyncConnection, image_id: UUI
 
 def inserting_renditions(db: Database) -> postgresql.Insert | sqlite.Insert:
     """Returns the statement whose parameters `new_rendition_rows` gives."""
-    turn = new_turn(OF_ACCOUNT, bindparam("turn_cost", type_=_R.cost.type), is_postgres=db.is_postgres)
+    turn = new_turn(OF_LANE, bindparam("turn_cost", type_=_R.cost.type), is_postgres=db.is_postgres)
     return db.insert(RENDITIONS).inline().values(due_at=db.due(), turn=turn)
 
 
@@ -139,7 +139,7 @@ def new_rendition_rows(
     db: Database, jobs: Sequence[Job], image_version: int, due_in: timedelta, *, by_source: bool = False
 ) -> list[dict[str, Any]]:
     """Returns the parameters of `inserting_renditions` for jobs of one image. Only the first gets a turn."""
-    shared = {"due_in": db.due_in(due_in), "of_account": account_name(jobs[0].account)}
+    shared = {"due_in": db.due_in(due_in), "of_lane": lane_name(jobs[0].lane)}
     rows = []
     for job, cost in zip(jobs, turn_costs(jobs), strict=True):
         costs = {"cost": cost, "turn_cost": cost if job is jobs[0] else None}

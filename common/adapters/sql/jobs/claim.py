@@ -3,11 +3,11 @@
 A claim gives a job to one worker until its lease ends. It also raises the job's fence, a number that every write of the
 worker must name, so a worker with an older claim can no longer change the job.
 
-Each waiting job has a turn, its number in the scheduler, and the lowest turn goes first. An account's more urgent job
+Each waiting job has a turn, its number in the scheduler, and the lowest turn goes first. A lane's more urgent job
 may use that turn instead. The usual claim is `claiming_next`. In outline:
 
     WITH lowest AS (the waiting job with the lowest turn    FOR UPDATE SKIP LOCKED),
-         urgent AS (a more urgent job of the same account   FOR UPDATE SKIP LOCKED)
+         urgent AS (a more urgent job of the same lane      FOR UPDATE SKIP LOCKED)
     UPDATE renditions SET state = 'running', turn = NULL, fence = fence + 1, due_at = the lease's end
     WHERE id = coalesce(urgent, lowest, JOB_ID) AND it is new, queued, offered or due
 
@@ -40,7 +40,7 @@ from sqlalchemy import (
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IS_FIRST, RENDITIONS
 from common.adapters.sql.index_order import unindexed
-from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, ONE, by_turn, waiting
+from common.adapters.sql.jobs.scheduler import OF_LANE, ONE, by_turn, waiting
 from common.adapters.sql.jobs.states import (
     JOB_ID,
     NOT_QUARANTINED,
@@ -73,14 +73,14 @@ class Choice(NamedTuple):
     followers: CTE | None
 
 
-def choose_next(db: Database, *, of_account: bool, with_followers: bool) -> Choice:
+def choose_next(db: Database, *, of_lane: bool, with_followers: bool) -> Choice:
     """Picks the next waiting job, or JOB_ID if none waits.
 
     Args:
-        of_account: Considers only the waiting jobs of the account in the parameter `of_account`.
+        of_lane: Considers only the waiting jobs of the lane in the parameter `of_lane`.
         with_followers: Also picks the following jobs, while the total cost is within the parameter `max_cost`.
     """
-    candidates = _waiting_by_turn(of_account=of_account)
+    candidates = _waiting_by_turn(of_lane=of_lane)
     lowest = _lock_first("lowest", candidates)
     urgent = _lock_first("urgent", _more_urgent(_value(lowest, "account"), _value(lowest, "urgency")))
     none_is_urgent = _value(urgent, "id").is_(None)
@@ -119,10 +119,10 @@ def claiming_chosen(db: Database, is_chosen: ColumnElement[bool] = _C.id == JOB_
     return claiming(db, is_chosen).where(NOT_QUARANTINED)
 
 
-def _waiting_by_turn(*, of_account: bool) -> Select[Any]:
+def _waiting_by_turn(*, of_lane: bool) -> Select[Any]:
     jobs = waiting(_C.id, _C.turn, _C.account, _C.urgency, _BATCH_COST.label("cost"))
-    if of_account:
-        return by_turn(jobs, OF_ACCOUNT)
+    if of_lane:
+        return by_turn(jobs, OF_LANE)
     return jobs.order_by(_C.turn, _C.id)
 
 
@@ -132,7 +132,7 @@ def _lock_followers(db: Database, candidates: Select[Any], lowest: CTE) -> CTE:
     max_followers = literal_column(str(MAX_BATCH - 1), Integer)
     later = candidates.where(is_later).limit(max_followers).subquery("later")
 
-    # The batch ends before a job whose account has a more urgent one, because that one must go first.
+    # The batch ends before a job whose lane has a more urgent one, because that one must go first.
     overtaker = _more_urgent(later.c.account, later.c.urgency).with_only_columns(_C.id).correlate(later).limit(ONE)
     cost = case((overtaker.scalar_subquery().is_(None), later.c.cost), else_=_TOO_COSTLY)
     running_total = func.sum(cost).over(order_by=(later.c.turn, later.c.id))
@@ -143,9 +143,9 @@ def _lock_followers(db: Database, candidates: Select[Any], lowest: CTE) -> CTE:
     return select(_C.id, _C.turn).where(is_one_of(db, fitting)).with_for_update(skip_locked=True).cte("followers")
 
 
-def _more_urgent(account: ColumnElement[str], urgency: ColumnElement[int]) -> Select[Any]:
-    """Selects the account's waiting jobs that exceed `urgency`, the most urgent first."""
-    jobs = waiting(_C.id, _C.turn).where(_C.account == account, _C.urgency > urgency)
+def _more_urgent(lane: ColumnElement[str], urgency: ColumnElement[int]) -> Select[Any]:
+    """Selects the lane's waiting jobs that exceed `urgency`, the most urgent first."""
+    jobs = waiting(_C.id, _C.turn).where(_C.account == lane, _C.urgency > urgency)
     return jobs.order_by(_C.urgency.desc(), _C.id)
 
 
@@ -188,8 +188,8 @@ def claiming_others(db: Database) -> Update:
 def trading_turns() -> Update:
     """Gives an urgent job's unused turn, `of_turn`, to the job that it has overtaken.
 
-    The urgent job has used that job's earlier turn. Without the trade, the account could use the same turn twice.
+    The urgent job has used that job's earlier turn. Without the trade, the lane could use the same turn twice.
     """
     turn = bindparam("of_turn", type_=_C.turn.type)
-    overtaken = _lock_first("passed", by_turn(waiting(_C.id), OF_ACCOUNT).where(_C.turn < turn))
+    overtaken = _lock_first("passed", by_turn(waiting(_C.id), OF_LANE).where(_C.turn < turn))
     return update(RENDITIONS).where(_C.id == _value(overtaken, "id")).values(turn=turn)

@@ -16,7 +16,7 @@ from common.adapters.sql.jobs.job_change import JobChange, change_jobs
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.states import (
     FENCE,
-    HAS_ACCOUNT,
+    HAS_LANE,
     IS_RUNNING,
     JOB_ID,
     MET_OUTAGE,
@@ -85,7 +85,7 @@ class SqlDispatchStore:
         none_waits = with_turn.correlate(RENDITIONS).limit(1).scalar_subquery().is_(None)
         is_stranded = is_in(JobState.QUEUED) & (_C.due_at <= now) & none_waits
 
-        jobs = select(_C.id).where(HAS_ACCOUNT).order_by(_C.owner, _C.due_at, _C.id).correlate(None)
+        jobs = select(_C.id).where(HAS_LANE).order_by(_C.owner, _C.due_at, _C.id).correlate(None)
         oldest = jobs.with_only_columns(_C.owner, _C.due_at <= now).limit(1)
         owner = ""
         while found := (await self._db.execute(oldest.where(_C.owner > owner))).first():
@@ -144,8 +144,8 @@ class SqlDispatchStore:
 
     @cached_property
     def _marking_queued(self) -> JobChange:
-        account = select(_C.account).where(_C.id == JOB_ID).correlate(None).scalar_subquery()
-        new_turn = scheduler.new_turn(account, _C.cost, is_postgres=self._db.is_postgres)
+        lane = select(_C.account).where(_C.id == JOB_ID).correlate(None).scalar_subquery()
+        new_turn = scheduler.new_turn(lane, _C.cost, is_postgres=self._db.is_postgres)
         # A quarantined job is claimed only through its own message.
         turn = case((NOT_QUARANTINED, func.coalesce(_C.turn, new_turn)))
         marking = fenced(JOB_ID, FENCE).where(unindexed(~IS_RUNNING))

@@ -14,7 +14,7 @@ from common.adapters.sql.images.joins import select_jobs
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey, unindexed
-from common.adapters.sql.jobs.states import HAS_ACCOUNT, HAS_FAILED, HAS_JOB, NEEDS_DISPATCH, listed_state
+from common.adapters.sql.jobs.states import HAS_FAILED, HAS_JOB, HAS_LANE, NEEDS_DISPATCH, listed_state
 from common.domain.jobs.job import Job, JobState
 from common.domain.jobs.report import ListedState
 from common.ports.report_store import JobPosition
@@ -68,7 +68,7 @@ def _by_time(start: JobPosition | None) -> Select[Any]:
 def _of_owner(owner: str, start: JobPosition | None) -> Select[Any]:
     """Returns a range of `jobs_owner`. Unlike a due time, an id doesn't change between two pages."""
     rows = select(RENDITIONS, null().label("position")).select_from(InIndexOrder(RENDITIONS))
-    rows = rows.where(HAS_ACCOUNT, _C.owner == LeadingKey(literal(owner))).order_by(IndexColumns(_C.owner, _C.id))
+    rows = rows.where(HAS_LANE, _C.owner == LeadingKey(literal(owner))).order_by(IndexColumns(_C.owner, _C.id))
     return rows.where(_C.id >= start.id) if start else rows
 
 

@@ -19,8 +19,8 @@ from common.errors import Unavailable
 class NextClaim:
     """Has its statements built for one combination of the options of `choose_next`."""
 
-    def __init__(self, db: Database, *, of_account: bool, with_followers: bool) -> None:
-        choice = choose_next(db, of_account=of_account, with_followers=with_followers)
+    def __init__(self, db: Database, *, of_lane: bool, with_followers: bool) -> None:
+        choice = choose_next(db, of_lane=of_lane, with_followers=with_followers)
         self._db = db
         self._trading_turns = db.prepared(trading_turns())
         if db.is_postgres:
@@ -53,7 +53,7 @@ class NextClaim:
             claimed += [ChangedJob(job, {**row, **chosen}, image_row) for job, row, image_row in changed]
         return claimed
 
-    async def _trade_turns(self, account: str, turn: int) -> None:
-        # The job is claimed already and must reach the worker. A failed trade only gives its account one extra turn.
+    async def _trade_turns(self, lane: str, turn: int) -> None:
+        # The job is claimed already and must reach the worker. A failed trade only gives its lane one extra turn.
         with suppress(Unavailable):
-            await self._db.rows(self._trading_turns, {"of_account": account, "of_turn": turn})
+            await self._db.rows(self._trading_turns, {"of_lane": lane, "of_turn": turn})

@@ -30,7 +30,7 @@ PASSED_ON_POLL_SECONDS = 0.25
 IDLE_POLL_SECONDS = 1.0
 IN_USE_SECONDS = 30.0
 TIDY_SECONDS = 60.0
-# The `account` of the rows that count queued requests. A call's account is a hash.
+# The `account` of the rows that count queued requests. A call has its lane's hash there.
 QUEUED = "queued"
 
 
@@ -45,7 +45,7 @@ class SqlCallQueue:
         is_open = _C.reply.is_(None) & (_C.expires_at > func.now())
         lease = {"leased_until": database.after(timedelta(seconds=LEASE_SECONDS))}
         other = RENDER_CALLS.alias().c
-        # A call comes after its account's last one. An account's first call gets the current turn.
+        # A call comes after its lane's last one. A lane's first call gets the current turn.
         after_last = select(func.max(other.turn) + 1).where(other.account == bindparam("caller")).scalar_subquery()
         current = (
             select(func.min(other.turn))
@@ -91,8 +91,8 @@ class SqlCallQueue:
         )
         self._reply = prepared(update(RENDER_CALLS).where(is_it).values(reply=bindparam("message")))
 
-    async def add(self, call_id: UUID, account: str, message: bytes, seconds: float) -> None:
-        values = {"id": call_id, "caller": account, "request": message.decode(), "due_in": timedelta(seconds=seconds)}
+    async def add(self, call_id: UUID, lane: str, message: bytes, seconds: float) -> None:
+        values = {"id": call_id, "caller": lane, "request": message.decode(), "due_in": timedelta(seconds=seconds)}
         await self._database.rows(self._add, values, durable=False)
 
     async def collect(self, call_id: UUID) -> bytes | NoReply:

@@ -10,7 +10,7 @@ from sqlalchemy import ColumnElement, Integer, Select, Text, bindparam, case, fu
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey
 from common.domain.images.rendition import AskedBy, Priority
-from common.domain.jobs.job import Account
+from common.domain.jobs.job import Lane
 from common.ports.job_store import NEXT_TURNS
 
 _C = RENDITIONS.c
@@ -19,25 +19,25 @@ _OF_LINKS = "links of "
 URGENCIES = {Priority.LOW: 0, Priority.NORMAL: 1, Priority.HIGH: 2}
 PRIORITIES = {urgency: priority for priority, urgency in URGENCIES.items()}
 URGENCY_IN_TRASH = URGENCIES[Priority.LOW]
-# The account and the urgency of the job that makes a rendition for the first time. A remake brings its own.
-USUAL_ACCOUNT = case((_C.asked_by == AskedBy.LINK, _OF_LINKS), else_=_OF_IMAGES).concat(_C.owner)
+# The lane and the urgency of the job that makes a rendition for the first time. A remake brings its own.
+USUAL_LANE = case((_C.asked_by == AskedBy.LINK, _OF_LINKS), else_=_OF_IMAGES).concat(_C.owner)
 USUAL_URGENCY = case(URGENCIES, value=_C.priority)
 
-OF_ACCOUNT = bindparam("of_account", type_=Text)
+OF_LANE = bindparam("of_lane", type_=Text)
 # A limit that isn't a parameter. PostgreSQL expects a parameter to let a tenth of the rows through, so with a backlog
 # it would keep no plan, and plan each call again.
 ONE = literal_column("1", Integer)
 
 
-def account_name(account: Account) -> str:
-    """Returns the column `account` of the account's jobs."""
-    return (_OF_LINKS if account.is_linked else _OF_IMAGES) + account.owner
+def lane_name(lane: Lane) -> str:
+    """Returns the column `account` of the lane's jobs."""
+    return (_OF_LINKS if lane.is_linked else _OF_IMAGES) + lane.owner
 
 
-def account_named(name: str) -> Account:
+def lane_named(name: str) -> Lane:
     if name.startswith(_OF_LINKS):
-        return Account(name.removeprefix(_OF_LINKS), is_linked=True)
-    return Account(name.removeprefix(_OF_IMAGES))
+        return Lane(name.removeprefix(_OF_LINKS), is_linked=True)
+    return Lane(name.removeprefix(_OF_IMAGES))
 
 
 def waiting(*columns: ColumnElement[Any]) -> Select[Any]:
@@ -48,29 +48,29 @@ def waiting(*columns: ColumnElement[Any]) -> Select[Any]:
     return select(*columns).select_from(InIndexOrder(RENDITIONS)).where(_C.turn.is_not(None)).correlate(None)
 
 
-def by_turn(jobs: Select[Any], account: ColumnElement[str], *, last_first: bool = False) -> Select[Any]:
-    """Narrows `waiting` jobs to those of one account, in the order of their turns."""
-    is_of_account = _C.account.bool_op("=")(LeadingKey(account))
+def by_turn(jobs: Select[Any], lane: ColumnElement[str], *, last_first: bool = False) -> Select[Any]:
+    """Narrows `waiting` jobs to those of one lane, in the order of their turns."""
+    is_of_lane = _C.account.bool_op("=")(LeadingKey(lane))
     order = (column.desc() if last_first else column for column in (_C.account, _C.turn, _C.id))
-    return jobs.where(is_of_account).order_by(IndexColumns(*order))
+    return jobs.where(is_of_lane).order_by(IndexColumns(*order))
 
 
 def lowest_turn() -> ColumnElement[int]:
     return waiting(_C.turn).order_by(_C.turn).limit(ONE).scalar_subquery()
 
 
-def new_turn(account: ColumnElement[str], cost: ColumnElement[int], *, is_postgres: bool) -> ColumnElement[int]:
+def new_turn(lane: ColumnElement[str], cost: ColumnElement[int], *, is_postgres: bool) -> ColumnElement[int]:
     """Returns the turn of a job that begins to wait.
 
-    That is the lowest waiting turn or its account's last one, plus its cost.
+    That is the lowest waiting turn or its lane's last one, plus its cost.
     """
-    last = by_turn(waiting(_C.turn), account, last_first=True).limit(ONE).scalar_subquery()
+    last = by_turn(waiting(_C.turn), lane, last_first=True).limit(ONE).scalar_subquery()
     larger = func.greatest if is_postgres else func.max
     return larger(func.coalesce(lowest_turn(), 0), func.coalesce(last, 0)) + cost
 
 
-def next_accounts() -> Select[Any]:
+def next_lanes() -> Select[Any]:
     jobs = waiting(_C.account, _C.owner, _C.turn).order_by(_C.turn, _C.id)
     soon = jobs.limit(literal_column(str(NEXT_TURNS), Integer)).subquery().c
-    accounts = select(soon.account).group_by(soon.owner, soon.account)
-    return accounts.order_by(func.min(soon.turn), soon.owner, soon.account)
+    lanes = select(soon.account).group_by(soon.owner, soon.account)
+    return lanes.order_by(func.min(soon.turn), soon.owner, soon.account)

@@ -32,7 +32,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.tables import IMAGES, IS_COPY, IS_FIRST, IS_LISTED, RENDITIONS, UPLOAD_FIRST
 from common.adapters.sql.index_order import unindexed
-from common.adapters.sql.jobs.scheduler import URGENCY_IN_TRASH, USUAL_ACCOUNT, USUAL_URGENCY
+from common.adapters.sql.jobs.scheduler import URGENCY_IN_TRASH, USUAL_LANE, USUAL_URGENCY
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, ImageStatus
 from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED, JobState
 
@@ -65,7 +65,7 @@ def is_in(*states: JobState) -> ColumnElement[bool]:
 
 # The conditions of the partial indexes, which a query must repeat to use one.
 HAS_JOB = _C.state.is_not(None)  # jobs_state
-HAS_ACCOUNT = _C.account.is_not(None)  # jobs_owner and jobs_owner_due. The same rows, but only this leads there.
+HAS_LANE = _C.account.is_not(None)  # jobs_owner and jobs_owner_due. The same rows, but only this leads there.
 NEEDS_DISPATCH = _C.state != _quoted(JobState.QUEUED)  # jobs_dispatch and jobs_owner_dispatch
 HAS_FAILED = _C.failure_code.is_not(None)  # renditions_failed
 
@@ -220,7 +220,7 @@ def retrying(db: Database, chosen: ColumnElement[bool]) -> Update:
         **new_version(db),
         **delayed_columns(db.current_time()),
         **NO_ERRORS,
-        "account": USUAL_ACCOUNT,
+        "account": USUAL_LANE,
         "urgency": case((IS_LISTED & is_trashed, URGENCY_IN_TRASH), else_=USUAL_URGENCY),
         "image_version": of_image(_I.version),
         "outcome": None,

@@ -30,7 +30,7 @@ from common.adapters.sql.jobs.states import (
     finishing,
 )
 from common.domain.images.rendition import Cause, Failure, Result
-from common.domain.jobs.job import Account, Job
+from common.domain.jobs.job import Job, Lane
 from common.ports.job_store import Completion, EndedJob
 
 
@@ -42,7 +42,7 @@ class SqlJobStore:
         # These run for every image. They are built once, because building them takes longer than executing them.
         self._claiming = JobChange(db, claiming(db))
         self._claiming_others = JobChange(db, claiming_others(db))
-        self._next_accounts = db.prepared(scheduler.next_accounts())
+        self._next_lanes = db.prepared(scheduler.next_lanes())
         self._next_claim = cache(partial(NextClaim, db))
         self._completing = cache(lambda size: JobChange(db, completing_batch(db, size)))
 
@@ -55,20 +55,20 @@ class SqlJobStore:
         return await self._claiming_others.jobs(parameters)
 
     async def claim_batch(
-        self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
+        self, lease: timedelta, lane: Lane | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
     ) -> list[Job]:
         parameters: dict[str, object] = {"job_id": otherwise, "due_in": self._db.due_in(lease)}
-        if account:
-            parameters["of_account"] = scheduler.account_name(account)
+        if lane:
+            parameters["of_lane"] = scheduler.lane_name(lane)
         if max_seconds:
             parameters["max_cost"] = round(1000 * max_seconds)
 
-        claim = self._next_claim(of_account=bool(account), with_followers=bool(max_seconds))
+        claim = self._next_claim(of_lane=bool(lane), with_followers=bool(max_seconds))
         return await claim.run(parameters)
 
-    async def next_accounts(self) -> list[Account]:
-        rows = await self._db.rows(self._next_accounts, {})
-        return [scheduler.account_named(row["account"]) for row in rows]
+    async def next_lanes(self) -> list[Lane]:
+        rows = await self._db.rows(self._next_lanes, {})
+        return [scheduler.lane_named(row["account"]) for row in rows]
 
     async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
         renewed = await self._db.execute(fenced(job_id, fence).values(due_at=self._db.after(lease)))
