@@ -135,7 +135,7 @@ class _WrittenFiles:
 
     def _missing_for(self, edit: ImageEdit) -> dict[str, Result]:
         """Returns the pictures that still have to be duplicated, by their new object keys."""
-        return {key: picture for key, picture in edit.copies.items() if self._by_key.get(key) != picture}
+        return {key: picture for key, picture in edit.duplicates.items() if self._by_key.get(key) != picture}
 
 
 def _has_changed(edit: ImageEdit | None) -> bool:

@@ -1,4 +1,4 @@
-"""Keeps a file out of an account, after a takedown, or after `hide` has replaced it with a redacted copy.
+"""Keeps a file out of an account, after a takedown, or after `hide` has replaced it with a redacted picture.
 
 The rule goes by the file's hash and its owner, so no move or deletion of an image changes it. It also binds the
 account's sources, which don't show that file from an origin under any path.

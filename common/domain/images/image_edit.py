@@ -35,8 +35,8 @@ class ImageEdit:
         events: The events to publish, each with the id of its image or rendition.
         more_bytes: The room that the change needs in the owner's quota.
         deleted: The ids of dropped renditions whose files are deleted within seconds, instead of being `retired`.
-        copies: The pictures to copy before the edit is stored, by their new keys. A key begins with its rendition's
-            id, so a picture can't move to another rendition without a copy.
+        duplicates: The pictures to copy before the edit is stored, by their new keys. A key begins with its rendition's
+            id, so a picture can't move to another rendition without a duplicate.
     """
 
     def __init__(
@@ -54,7 +54,7 @@ class ImageEdit:
         self.events: list[tuple[EventType, UUID]] = []
         self.more_bytes = 0
         self.deleted: set[UUID] = set()
-        self.copies: dict[str, Result] = {}
+        self.duplicates: dict[str, Result] = {}
 
     def undo(self) -> None:
         """Restores the upload and the jobs, and forgets the events and deletions."""

@@ -6,7 +6,7 @@ them. Names with the same steps share one rendition. Here `thumb` is remade with
     before                                       after
     large       -> rendition 1, resize:900       large -> rendition 1, resize:900
     thumb, icon -> rendition 2, resize:100       thumb -> rendition 2, resize:200, the new picture
-                                                 icon  -> rendition 3, resize:100, a copy of the old picture
+                                                 icon  -> rendition 3, resize:100, a duplicate of the old picture
 
 `large` was given first, so it is the *first name*. Rendition 1 has the image's own id, so it is the *first rendition*.
 The API shows its picture as the image's *content*, so it must follow the first name's steps.
@@ -328,9 +328,9 @@ def _follows_name(edit: ImageEdit, rendition: Rendition, name: str, twin: Rendit
 
 
 def _repair_twin(edit: ImageEdit, twin: Rendition, picture: Result) -> Rendition:
-    """Replaces the twin's lost picture with a copy of the new one."""
-    copy = _copy_picture(edit, picture, _key_for_copy(twin, picture))
-    return _take_picture(edit, twin, copy, instead_of=twin)
+    """Replaces the twin's lost picture with a duplicate of the new one."""
+    duplicate = _duplicate_picture(edit, picture, _key_for_duplicate(twin, picture))
+    return _take_picture(edit, twin, duplicate, instead_of=twin)
 
 
 def _change_in_place(edit: ImageEdit, remade: _Remade, twin: Rendition | None) -> None:
@@ -340,7 +340,7 @@ def _change_in_place(edit: ImageEdit, remade: _Remade, twin: Rendition | None) -
         edit.drop(twin)
         # A person may have checked that the twin hides every face. A new render could miss one, so the twin's is kept.
         if twin.result and _hides_faces(twin):
-            picture = _copy_picture(edit, twin.result, _key_for_copy(remade.rendition, remade.picture))
+            picture = _duplicate_picture(edit, twin.result, _key_for_duplicate(remade.rendition, remade.picture))
     changed = edit.change(replace(remade.rendition, processing=remade.steps, is_legacy=False))
     _take_picture(edit, changed, picture, instead_of=twin)
 
@@ -382,7 +382,7 @@ def _update_content(edit: ImageEdit, remade: _Remade, new_id: UUID) -> None:
         raise RemakePending
 
     old_first = edit.first  # keeps the old steps and picture through the changes below
-    picture = _copy_picture(edit, cast(Result, named.result), _key_for_copy(edit.first, remade.picture))
+    picture = _duplicate_picture(edit, cast(Result, named.result), _key_for_duplicate(edit.first, remade.picture))
     edit.drop(named)
     edit.change(
         replace(edit.first, processing=named.processing, is_legacy=named.is_legacy, remake=None, remake_failure=None)
@@ -425,13 +425,13 @@ def _take_picture(edit: ImageEdit, rendition: Rendition, picture: Result, *, ins
 
 
 def _add_rendition(edit: ImageEdit, template: Rendition, new_id: UUID, asked_by: AskedBy) -> None:
-    """Adds a rendition with the steps of `template` and a copy of its picture."""
-    picture = _copy_picture(edit, cast(Result, template.result), f"{new_id}/1")
+    """Adds a rendition with the steps of `template` and a duplicate of its picture."""
+    picture = _duplicate_picture(edit, cast(Result, template.result), f"{new_id}/1")
     edit.add(replace(template, id=new_id, asked_by=asked_by, result=picture), edit.jobs[template.id].priority)
 
 
-def _key_for_copy(rendition: Rendition, rendered: Result) -> str:
-    """Returns an unused key under the rendition's id, for a copy by the attempt that made `rendered`.
+def _key_for_duplicate(rendition: Rendition, rendered: Result) -> str:
+    """Returns an unused key under the rendition's id, for a duplicate by the attempt that made `rendered`.
 
     It has the digits of that attempt's `Job.result_key`, and a 0 so that the two keys differ even under the same id.
     """
@@ -439,10 +439,10 @@ def _key_for_copy(rendition: Rendition, rendered: Result) -> str:
     return f"{rendition.id}/{attempt_digits}0"
 
 
-def _copy_picture(edit: ImageEdit, picture: Result, key: str) -> Result:
-    """Has the picture copied to the key before the edit is stored, and returns the copy."""
-    # If the picture is itself a planned copy, it doesn't exist yet. Then its source is copied straight to the new key.
-    edit.copies[key] = edit.copies.pop(picture.key, picture)
+def _duplicate_picture(edit: ImageEdit, picture: Result, key: str) -> Result:
+    """Has the picture copied to the key before the edit is stored, and returns the duplicate."""
+    # A picture that is itself a planned duplicate doesn't exist yet, so its source is copied straight to the new key.
+    edit.duplicates[key] = edit.duplicates.pop(picture.key, picture)
     return replace(picture, key=key)
 
 

@@ -318,7 +318,7 @@ class Driver:
     async def _edit(self, image_id, decide, *arguments):
         if (edit := await self.ports.remakes.edit(image_id, decide, *arguments)) is None:
             return None
-        self.memory.results |= edit.copies.keys()
+        self.memory.results |= edit.duplicates.keys()
         retired = sorted(await self.stores.retired_of(image_id))
         assert {each.key for each in edit.retired} <= set(retired)
         assert shown.image(await self.stores.get(image_id)) == shown.image(edit.image), "it isn't stored as decided"
