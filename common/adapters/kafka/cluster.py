@@ -141,13 +141,12 @@ class Cluster:
         }
         if self.credentials is None:
             return options
+        renewed = self.credentials.login.renewed
         return options | {
             "security_protocol": f"SASL_{protocol}",
             "sasl_mechanism": self.credentials.mechanism,
             "sasl_plain_username": self.credentials.username,
-            "sasl_plain_password": renewed[1]
-            if (renewed := self.credentials.login.renewed)
-            else self.credentials.password,
+            "sasl_plain_password": renewed[1] if renewed else self.credentials.password,
         }
 
 

@@ -164,9 +164,8 @@ def remove_rollback_files(database: Path, before: datetime) -> list[Path]:
     removed = []
     try:
         for rollback_file in database.parent.glob(f"{database.stem}-[0-9][0-9][0-9][0-9]{database.suffix}"):
-            if rollback_file.stat().st_mtime < before.timestamp() and _has_revision(
-                rollback_file, rollback_file.stem.rpartition("-")[2]
-            ):
+            revision = rollback_file.stem.rpartition("-")[2]
+            if rollback_file.stat().st_mtime < before.timestamp() and _has_revision(rollback_file, revision):
                 rollback_file.unlink()
                 removed.append(rollback_file)
     except OSError as error:
