@@ -2,30 +2,11 @@
 
 import pytest
 
-from common.config.settings import load
 from common.dialects import Original
 from common.dialects.ignored_names import ignored_names
 from common.errors import InvalidParameter, SignatureNeeded
 from common.formats import Format
-
-SMALL = Original(Format.PNG, (120, 90))
-FORMS = {
-    "imgix": "/s/p/a.png?{}",
-    "imgproxy": "/imgproxy/_/{}/plain/http://localhost/p/a.png",
-    "thumbor": "/thumbor/unsafe/{}/http://localhost/p/a.png",
-    "cloudinary": "/cloudinary/demo/image/upload/{}/a",
-}
-
-
-def request(dialect, options, **fields):
-    cloud = {"cloudinary_url": "cloudinary://key:secret@demo", "owner": "alice"}
-    source = {"public": True} | (cloud if dialect == "cloudinary" else {"origin": "http://localhost/p/"})
-    path, _, query = FORMS[dialect].format(options).partition("?")
-    return load(sources={"p": source | fields}).url_parser.parse(path, query)
-
-
-def steps(dialect, options, **fields):
-    return "|".join(step.canonical for step in request(dialect, options, **fields).processing(SMALL).steps)
+from tests.support.dialect_requests import SMALL, request, steps
 
 
 def size(dialect, options, original=SMALL, **fields):

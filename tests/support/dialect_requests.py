@@ -1,0 +1,24 @@
+"""Parses the same options in each dialect's URL."""
+
+from common.config.settings import load
+from common.dialects import Original
+from common.formats import Format
+
+SMALL = Original(Format.PNG, (120, 90))
+FORMS = {
+    "imgix": "/s/p/a.png?{}",
+    "imgproxy": "/imgproxy/_/{}/plain/http://localhost/p/a.png",
+    "thumbor": "/thumbor/unsafe/{}/http://localhost/p/a.png",
+    "cloudinary": "/cloudinary/demo/image/upload/{}/a",
+}
+
+
+def request(dialect, options, **fields):
+    cloud = {"cloudinary_url": "cloudinary://key:secret@demo", "owner": "alice"}
+    source = {"public": True} | (cloud if dialect == "cloudinary" else {"origin": "http://localhost/p/"})
+    path, _, query = FORMS[dialect].format(options).partition("?")
+    return load(sources={"p": source | fields}).url_parser.parse(path, query)
+
+
+def steps(dialect, options, **fields):
+    return "|".join(step.canonical for step in request(dialect, options, **fields).processing(SMALL).steps)
