@@ -25,6 +25,8 @@ from common.domain.visibility.viewers import Standing, Viewed
 from common.formats import Format, Size
 
 Json = dict[str, object]
+# How many texts of options each dialect remembers.
+CACHED_OPTIONS = 256
 _NO_THUMBNAIL = Thumbnail([], b"")
 
 
@@ -89,18 +91,19 @@ class Original:
     standing: Standing = Standing()  # noqa: RUF009 - a NamedTuple is immutable
 
     @classmethod
-    def of(cls, image: Viewed) -> Self:
+    def of(cls, image: Viewed, orientation: int = 1) -> Self:
         """Returns the original of a picture that somebody will get."""
-        return cls.of_file(image, image.standing)
+        return cls.of_file(image, image.standing, orientation)
 
     @classmethod
-    def of_file(cls, upload: Upload, standing: Standing = Standing()) -> Self:  # noqa: B008 - as above
+    def of_file(cls, upload: Upload, standing: Standing = Standing(), orientation: int = 1) -> Self:  # noqa: B008
         """Returns the original for a question about sizes or formats. By default, it hides nothing."""
         return cls(
             Format(upload.content_type),
             (upload.width, upload.height),
             max(1, upload.frames),
             upload.focus,
+            orientation=orientation,
             duration=upload.duration,
             standing=standing,
         )
@@ -124,15 +127,19 @@ class Rights(NamedTuple):
     signed_only: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class UrlOptions:
-    """The options of a URL, in a form that is the same for all dialects."""
+    """The options of a URL, in a form that is the same for all dialects.
+
+    The URLs of a site's pictures differ mostly in their files. So each dialect remembers what an options' text means,
+    and options that come from the same text are equal, whatever their `address`.
+    """
 
     # The picture
 
     processing: Callable[[Original], Processing]
     """Returns the steps for an original. It may raise InvalidProcessing or InvalidParameter."""
-    address: str = ""
+    address: str = field(default="", compare=False)
     """The original's percent-encoded URL. It is empty if the URL names a path in a source."""
     fallback: str | None = None
     """The picture to show if the original is missing: a path in the same source, or for imgproxy an address."""

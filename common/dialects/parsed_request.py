@@ -33,7 +33,7 @@ from common.errors import InvalidParameter
 from common.formats import Format
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, slots=True)
 class ParsedRequest:
     """A URL's request for a picture, which the picture's source allows.
 
@@ -90,6 +90,12 @@ class ParsedRequest:
         """This request without any choice of quality or format that the URL leaves to the service."""
         options = replace(self.options, look=None, optimizations=Optimizations.NONE, lossless_webp=False)
         return replace(self, options=options)
+
+    @property
+    def for_any_file(self) -> "ParsedRequest":
+        """The request without its file. It has the same `processing`, and is equal for URLs with the same options."""
+        no_file = SourcePath(self.source, "")
+        return ParsedRequest(no_file, self.options, self.is_signed, mark_paths=self.mark_paths, lifts=self.lifts)
 
     def processing(self, original: Original, mark_images: tuple[Upload, ...] = ()) -> Processing:
         """Returns the canonical processing for this picture. `mark_images` are the images at `mark_paths`.

@@ -18,7 +18,7 @@ from functools import cached_property, lru_cache
 from typing import NamedTuple
 from urllib.parse import unquote
 
-from common.dialects import UrlOptions, cloudinary, imgix, imgproxy, thumbor
+from common.dialects import CACHED_OPTIONS, UrlOptions, cloudinary, imgix, imgproxy, thumbor
 from common.dialects.imgix.query import with_plain_separators
 from common.dialects.imgix.url import WRONG_SIGNATURE, Signing, proxied_address, read_signing
 from common.dialects.imgproxy.info import INFO
@@ -224,13 +224,17 @@ class UrlParser:
         # `image/fetch` may reach a picture in another source, for which this cloud's secret grants no rights. So such a
         # URL counts as unsigned, and the picture keeps its own source's bounds and watermark.
         is_signed = bool(url.signature) and not url.is_fetch
-        options = cloudinary.parse(url, self.presets, is_signed=is_signed)
+        options = _read_transformations_cached(self, url.without_file, is_signed=is_signed)
         if is_signed:
             _check_layers_in_cloud(source, options.marks)
         versions = [url.version]
         if url.is_fetch:
+            options = replace(options, address=url.target)
             versions += [query_of(url.target), *versions_in_query(query)]
         return ParsedRequest(file, options, is_signed, join_versions(versions))
+
+    def read_transformations(self, url: cloudinary.Url, *, is_signed: bool) -> UrlOptions:
+        return cloudinary.parse(url, self.presets, is_signed=is_signed)
 
     def _apply_rules_in_cloud(self, request: ParsedRequest) -> ParsedRequest:
         """Applies the source's rules to a Cloudinary request and to its fallback, which lies in the same source."""
@@ -334,8 +338,8 @@ class UrlParser:
         return found.source.has_listed_extension(found.path)
 
 
-# The pictures on a web page mostly share a query, so a small cache saves most of the parsing.
-_read_parameters_cached = lru_cache(maxsize=256)(UrlParser.read_parameters)
+_read_parameters_cached = lru_cache(maxsize=CACHED_OPTIONS)(UrlParser.read_parameters)
+_read_transformations_cached = lru_cache(maxsize=CACHED_OPTIONS)(UrlParser.read_transformations)
 
 
 def _missing_marks(protections: Iterable[Protections], present: Iterable[Mark]) -> list[Mark]:

@@ -134,7 +134,7 @@ class Transformer:
         rules = self._policy.renditions
         request = self._parse_path(self._pictures.url_path(image, public_id), public_id)
         if not request.options.is_file:
-            expected_bytes_of(image, possible_processing(request, Original.of_file(image), image, rules), rules)
+            expected_bytes_of(image, possible_processing(request, Original.of_file(image), image.shape, rules), rules)
 
     def plan_variant(self, image: Upload, public_id: str, eager: str) -> EagerVariant:
         """Describes the variant of an eager transformation, without making it.
@@ -147,7 +147,8 @@ class Transformer:
 
         original = Original.of_file(image)
         path = self._pictures.url_path(image, public_id, transformation, extension)
-        processing = possible_processing(self._parse_path(path, public_id), original, image, self._policy.renditions)
+        request = self._parse_path(path, public_id)
+        processing = possible_processing(request, original, image.shape, self._policy.renditions)
         size = check_size(processing, original.kind, original.size, original.frames, self._policy.renditions.limits)
         return EagerVariant(transformation=eager, path=path, kind=processing.output_format(original.kind), size=size)
 

@@ -4,10 +4,11 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from functools import partial
+from functools import lru_cache, partial
+from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.images.image import Original, Priority, Upload
+from common.domain.images.image import Original, Priority, Shape, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.images.room import RoomRequest, make_room, pictures_to_free
 from common.domain.jobs.job import Job, new_job
@@ -18,7 +19,7 @@ from common.domain.processings.processing import Processing, parse
 from common.domain.processings.size_limits import check_size
 from common.domain.steps import Watermark
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, TooManyRenditions
-from common.formats import Format, Limits
+from common.formats import Format, Limits, Size
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS
 from common.usecases.announce import announce, announce_images
@@ -78,12 +79,24 @@ def expected_bytes(
 
     Raises InvalidProcessing if the processing isn't possible, is over a limit, or takes too long.
     """
-    frames = max(1, frames)
     steps.check_page(kind, pages)
+    return _checked_bytes(steps, kind, size, max(1, frames), policy, tuple(marks.items()) if marks else ())
+
+
+# Most pictures have one of a few processings and sizes.
+@lru_cache(maxsize=512)
+def _checked_bytes(
+    steps: Processing,
+    kind: Format,
+    size: Size,
+    frames: int,
+    policy: RenditionPolicy,
+    marks: tuple[tuple[UUID, Size], ...],
+) -> int:
     if (steps.page or 1) == 1:  # only a worker learns the size of a later page
         try:
             check_size(steps, kind, size, frames, policy.limits)
-            check_cost(steps, kind, size, frames, policy.render_seconds, marks)
+            check_cost(steps, kind, size, frames, policy.render_seconds, dict(marks))
         except InvalidProcessing as error:
             original = Animation(kind, size, frames, policy.limits, policy.render_seconds)
             error.detail += _advice_on_largest(steps, original)
@@ -101,19 +114,17 @@ def _advice_on_largest(steps: Processing, original: Animation) -> str:
     return f" The largest that can be made is {width} × {height}{fewer_frames}."
 
 
-def largest_within_limits(steps: Processing, upload: Original, policy: RenditionPolicy) -> Processing:
+def largest_within_limits(steps: Processing, shape: Shape, policy: RenditionPolicy) -> Processing:
     """Returns the steps, or if they exceed the limits, the steps for the largest result that doesn't."""
-    size = upload.width, upload.height
-    kind = Format(upload.content_type)
-    if upload.frames <= 1:
+    kind, size, frames, size_bytes = shape
+    if frames <= 1:
         return largest_still(steps, kind, size, policy.limits)
-    original = Animation(kind, size, upload.frames, policy.limits, policy.render_seconds, upload.size_bytes)
-    return largest_animation(steps, original)
+    return largest_animation(steps, Animation(kind, size, frames, policy.limits, policy.render_seconds, size_bytes))
 
 
 def shrink_unless_exact(steps: Processing, upload: Original, policy: RenditionPolicy) -> Processing:
     """Does what `largest_within_limits` does, but leaves steps alone that name an exact size."""
-    return steps if names_exact_size(steps) else largest_within_limits(steps, upload, policy)
+    return steps if names_exact_size(steps) else largest_within_limits(steps, upload.shape, policy)
 
 
 def expected_bytes_of(

@@ -6,7 +6,7 @@ from functools import lru_cache
 from common.dialects import Original
 from common.dialects.svg_output import CLEANED, only_scales
 from common.domain.delivery.accept_header import best_match, media_ranges, ranked_types
-from common.domain.images.image import Upload
+from common.domain.images.image import Shape, Upload
 from common.domain.processings.largest_animation import names_exact_size
 from common.domain.processings.processing import Processing
 from common.domain.processings.quality import same_look
@@ -45,7 +45,7 @@ def picture_formats(accept: str, usual: Format, *, with_jxl: bool = False) -> li
 
 @lru_cache(maxsize=512)
 def choices(
-    steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy, *, may_shrink: bool = False
+    steps: Processing, shape: Shape, accept: str, policy: RenditionPolicy, *, may_shrink: bool = False
 ) -> tuple[Processing | Choice, ...]:
     """Returns the processing in each format that the client takes and this picture can have.
 
@@ -54,25 +54,25 @@ def choices(
 
     Cached, because to check twenty steps takes milliseconds.
     """
-    own = steps.output_format(Format(upload.content_type))
-    fallback, photo_fallback = _fallbacks(steps, upload, accept, own)
+    own = steps.output_format(shape.kind)
+    fallback, photo_fallback = _fallbacks(steps, shape, accept, own)
 
     def has_full_size(output: Format) -> bool:
         in_format = _in_format(steps, output, own)
-        if _moves(steps, upload) and largest_within_limits(in_format, upload, policy) != in_format:
+        if _moves(steps, shape) and largest_within_limits(in_format, shape, policy) != in_format:
             return False
-        return is_possible(steps, upload, output, policy)
+        return is_possible(steps, shape, output, policy)
 
     offered = picture_formats(accept, fallback) or [fallback]
     must_shrink = may_shrink and not any(map(has_full_size, offered))
 
     def sized(output: Format) -> Processing:
         in_format = _in_format(steps, output, own)
-        return largest_within_limits(in_format, upload, policy) if must_shrink else in_format
+        return largest_within_limits(in_format, shape, policy) if must_shrink else in_format
 
     def ranked(usual: Format, *, with_jxl: bool = False) -> list[Format]:
         taken = picture_formats(accept, usual, with_jxl=with_jxl)
-        return [kind for kind in taken if kind is usual or is_possible(sized(kind), upload, kind, policy)]
+        return [kind for kind in taken if kind is usual or is_possible(sized(kind), shape, kind, policy)]
 
     def translated(output: Format) -> Processing:
         return replace(sized(output), quality=steps.quality and same_look(steps.quality, output))
@@ -99,7 +99,7 @@ def link_choices(
         and only_scales(steps, Original.of_file(upload))
     ):
         return (CLEANED,)
-    return choices(steps, upload, accept, policy, may_shrink=not names_exact_size(steps))
+    return choices(steps, upload.shape, accept, policy, may_shrink=not names_exact_size(steps))
 
 
 async def is_photo(ports: Ports, upload: Upload) -> bool:
@@ -110,15 +110,15 @@ async def is_photo(ports: Ports, upload: Upload) -> bool:
     return is_opaque_and_lossy(await read_start(ports, upload, HEAD_BYTES))
 
 
-def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> tuple[Format, Format]:
+def _fallbacks(steps: Processing, shape: Shape, accept: str, own: Format) -> tuple[Format, Format]:
     """Returns the formats for a client that names neither AVIF nor WebP: the usual one, and the one for a photo."""
-    if steps.lossless and not _moves(steps, upload):
+    if steps.lossless and not _moves(steps, shape):
         return Format.PNG, Format.PNG
     if own is Format.JPEG and steps.background is None and any(step.removes_background for step in steps.steps):
         return Format.PNG, Format.PNG
     if own in SHOWN_EVERYWHERE:
         return own, own
-    if _moves(steps, upload):
+    if _moves(steps, shape):
         return Format.GIF, Format.GIF
     taken = [kind for kind in (Format.PNG, Format.JPEG) if kind in picture_formats(accept, kind)] or [
         Format.PNG,
@@ -128,14 +128,13 @@ def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> t
     return taken[0], taken[-1 if own in MODERN and not gets_alpha else 0]
 
 
-def is_possible(steps: Processing, upload: Upload, output: Format, policy: RenditionPolicy) -> bool:
+def is_possible(steps: Processing, shape: Shape, output: Format, policy: RenditionPolicy) -> bool:
     """Returns whether the picture can be made in that format within the limits, and keeps its motion."""
-    size = upload.width, upload.height
     try:
-        expected_bytes(replace(steps, format=output), Format(upload.content_type), size, upload.frames, policy)
+        expected_bytes(replace(steps, format=output), shape.kind, shape.size, shape.frames, policy)
     except InvalidProcessing:
         return False
-    return output.is_animated or not _moves(steps, upload)
+    return output.is_animated or not _moves(steps, shape)
 
 
 def _in_format(steps: Processing, output: Format, own: Format) -> Processing:
@@ -143,6 +142,5 @@ def _in_format(steps: Processing, output: Format, own: Format) -> Processing:
     return steps if output is own and steps != Processing() else replace(steps, format=output)
 
 
-def _moves(steps: Processing, upload: Upload) -> bool:
-    kind = Format(upload.content_type)
-    return upload.frames > 1 and not steps.first_frame and (kind.is_animated or kind is Format.AVIF)
+def _moves(steps: Processing, shape: Shape) -> bool:
+    return shape.frames > 1 and not steps.first_frame and (shape.kind.is_animated or shape.kind is Format.AVIF)

@@ -12,7 +12,7 @@ from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
-from common.domain.images.image import Upload
+from common.domain.images.image import Shape, Upload
 from common.domain.processings.processing import Processing
 from common.domain.sources.optimizations import Optimizations
 from common.domain.steps import Crop, Flip, Mirror, Resize, Rotate, Trim
@@ -51,8 +51,9 @@ async def choose_processing(
     if not request.options.auto_formats:
         accept = ""  # The header has no effect then, so let all clients share an entry in the cache of `_candidates`.
 
+    original = Original.of(upload, orientation)
     chosen = []
-    for candidate in _candidates(request, upload, marks, orientation, accept, policy):
+    for candidate in _candidates(request.for_any_file, original, upload.shape, marks, accept, policy):
         processing = candidate if isinstance(candidate, Processing) else await _resolve_choice(candidate, facts, upload)
         if request.options.lossless_webp:
             processing = _lossless_if_webp(processing, upload, policy)
@@ -121,50 +122,53 @@ def _lossless_if_webp(processing: Processing, upload: Viewed, policy: RenditionP
     if processing.output_format(Format(upload.content_type)) is not Format.WEBP:
         return processing
     lossless = replace(processing, lossless=True, quality=None)
-    return lossless if is_possible(lossless, upload, Format.WEBP, policy) else processing
+    return lossless if is_possible(lossless, upload.shape, Format.WEBP, policy) else processing
 
 
 @lru_cache(maxsize=512)
 def _candidates(
     request: ParsedRequest,
-    upload: Viewed,
+    original: Original,
+    shape: Shape,
     marks: tuple[Viewed, ...],
-    orientation: int,
     accept: str,
     policy: RenditionPolicy,
 ) -> Sequence[Processing | Choice]:
-    """Returns what may serve the request, the best first. A Choice depends on whether the file is a photo."""
-    original = replace(Original.of(upload), orientation=orientation)
+    """Returns what may serve the request, the best first. A Choice depends on whether the file is a photo.
+
+    No argument names the file, because a site's pictures have few combinations of options and sizes.
+    """
     if request.options.auto_formats:
         processing = request.processing(original, marks)
         offered = request.options.auto_formats
         return _in_accepted_formats(
-            processing, upload, offered, accept, policy, may_shrink=request.may_shrink(original)
+            processing, original, shape, offered, accept, policy, may_shrink=request.may_shrink(original)
         )
-    processing = possible_processing(request, original, upload, policy, marks)
+    processing = possible_processing(request, original, shape, policy, marks)
     if original.kind in MODERN:
         # Not every browser shows a modern format, so the URL may mean a JPEG if the file is a photo. Reading the file
         # is slow, so that is left to the caller, and only if the answer would change the processing.
-        for_photo = possible_processing(request, replace(original, is_photo=True), upload, policy, marks)
+        for_photo = possible_processing(request, replace(original, is_photo=True), shape, policy, marks)
         if for_photo != processing:
             return [Choice(processing, for_photo, legacy=None)]
     return [processing]
 
 
 def possible_processing(
-    request: ParsedRequest, original: Original, upload: Upload, policy: RenditionPolicy, marks: tuple[Upload, ...] = ()
+    request: ParsedRequest, original: Original, shape: Shape, policy: RenditionPolicy, marks: tuple[Upload, ...] = ()
 ) -> Processing:
     """Returns the URL's canonical processing, at a smaller size if the limits need that and the URL allows it."""
     processing = request.processing(original, marks)
     if not request.may_shrink(original):
         return processing
-    largest = largest_within_limits(processing, upload, policy)
+    largest = largest_within_limits(processing, shape, policy)
     return processing if largest == processing else canonical(largest, original)
 
 
 def _in_accepted_formats(
     processing: Processing,
-    upload: Viewed,
+    original: Original,
+    shape: Shape,
     offered: frozenset[Format],
     accept: str,
     policy: RenditionPolicy,
@@ -177,12 +181,13 @@ def _in_accepted_formats(
     if Format.JXL in offered or (policy.auto_jxl and Format.AVIF in offered):
         offered = offered | {Format.JXL}
         policy = replace(policy, auto_jxl=True)
-    candidates = choices(processing, upload, _without_unoffered(accept, offered), policy, may_shrink=may_shrink)
+    candidates = choices(processing, shape, _without_unoffered(accept, offered), policy, may_shrink=may_shrink)
     # Usually only the best format is needed. A picture with watermarks keeps the other formats as fallbacks: once a
     # watermark is deleted, no new variant can be rendered, but a variant in another format may still be stored.
     if not processing.marks:
         candidates = candidates[:1]
-    return [_canonical_candidate(candidate, Original.of(upload)) for candidate in candidates]
+    upright = replace(original, orientation=1)
+    return [_canonical_candidate(candidate, upright) for candidate in candidates]
 
 
 def _without_unoffered(accept: str, offered: frozenset[Format]) -> str:

@@ -63,6 +63,11 @@ class Url(NamedTuple):
     extension: str  # in lower case
     signed_text: str  # the transformations and the target as they were sent, which the signature covers
 
+    @property
+    def without_file(self) -> "Url":
+        """The parts that say what is made of the file."""
+        return self._replace(signature="", version="", target="", signed_text="")
+
 
 def split(path: str) -> Url:
     """Splits a path, from the cloud's name on and as it was sent.

@@ -9,14 +9,17 @@ A URL may chain several *pipelines* with `-`, as in `w:300/-/bl:2`. Each works o
 
 import hmac
 from collections.abc import Callable
+from dataclasses import replace
+from functools import lru_cache
 from itertools import takewhile
+from typing import NamedTuple
 
-from common.dialects import UrlOptions
+from common.dialects import CACHED_OPTIONS, UrlOptions
 from common.dialects.imgproxy.config import Config
 from common.dialects.imgproxy.info import read_info
 from common.dialects.imgproxy.option_parser import read_options
 from common.dialects.imgproxy.options import Options
-from common.dialects.imgproxy.path import Address, read_address, split_options, to_bytes, undo_proxy_changes
+from common.dialects.imgproxy.path import read_address, split_options, to_bytes, undo_proxy_changes
 from common.dialects.imgproxy.picture_request import picture_request
 from common.dialects.imgproxy.trim import impossible_with_trim
 from common.dialects.other_files import no_picture
@@ -30,6 +33,13 @@ __all__ = ["Config", "is_valid_signature", "parse", "parse_info"]
 MAX_PATH = 8_192
 # Names the download for an encrypted address, because the file's real name would reveal a part of that address.
 _NEUTRAL_FILENAME = "image"
+
+
+class _Meaning(NamedTuple):
+    """What a URL's options ask for. If some are `unsupported`, that is at most the unchanged file."""
+
+    options: UrlOptions
+    unsupported: tuple[str, ...] = ()
 
 
 def is_valid_signature(config: Config, signature: str, path: str) -> bool:
@@ -78,18 +88,26 @@ def parse(
     address = read_address(address_segments, config, may_decrypt=may_decrypt)
     if address.extension:
         option_segments.append(f"format:{address.extension}")
-    options = read_options(
-        option_segments, config.named_presets, is_signed=is_signed, max_animation_frames=config.max_animation_frames
-    )
+    meaning = _read_meaning(tuple(option_segments), config, is_signed=is_signed)
 
-    file_request = _file_request(address, options, config)
+    options = meaning.options
+    unsupported = [*meaning.unsupported, "enc"] if address.is_undecrypted else meaning.unsupported
     # `raw` asks for the original's bytes. It counts as unsupported unless the operator allows that for this file.
-    unsupported = _unsupported_options(options, address)
-    if "raw" in unsupported and is_listed(address.url):
-        return file_request
-    if unsupported:
-        raise UnsupportedOptions(unsupported)
-    return picture_request(file_request, options, config, is_signed=is_signed)
+    if unsupported and not ("raw" in unsupported and is_listed(address.url)):
+        raise UnsupportedOptions(list(unsupported))
+    default_filename = _NEUTRAL_FILENAME if address.is_encrypted else None
+    return replace(options, address=address.url, filename=options.filename or default_filename)
+
+
+@lru_cache(maxsize=CACHED_OPTIONS)
+def _read_meaning(segments: tuple[str, ...], config: Config, *, is_signed: bool) -> _Meaning:
+    options = read_options(
+        list(segments), config.named_presets, is_signed=is_signed, max_animation_frames=config.max_animation_frames
+    )
+    file_request = _file_request(options, config)
+    if unsupported := _unsupported_options(options):
+        return _Meaning(file_request, unsupported)
+    return _Meaning(picture_request(file_request, options, config, is_signed=is_signed))
 
 
 def parse_info(path: str, config: Config, *, is_signed: bool = True, may_decrypt: bool = False) -> UrlOptions:
@@ -124,26 +142,22 @@ def _segments(path: str) -> list[str]:
     return undo_proxy_changes(path).removeprefix("/").split("/")
 
 
-def _file_request(address: Address, options: Options, config: Config) -> UrlOptions:
-    """Returns the request for the unchanged file, with the address and the headers that a picture needs too."""
-    default_filename = _NEUTRAL_FILENAME if address.is_encrypted else None
+def _file_request(options: Options, config: Config) -> UrlOptions:
+    """Returns the request for the unchanged file, with the headers that a picture needs too."""
     return UrlOptions(
         processing=no_picture,
         is_file=True,
-        address=address.url,
         expires_at=options.expires_at,
         max_age_seconds=config.ttl_seconds,
-        filename=options.filename or default_filename,
+        filename=options.filename,
         is_attachment=options.is_attachment,
     )
 
 
-def _unsupported_options(options: Options, address: Address) -> list[str]:
+def _unsupported_options(options: Options) -> tuple[str, ...]:
     """Returns the names of the URL's options that this service can't apply."""
     unsupported: list[str] = []
     for pipeline in options.pipelines:
         unsupported += pipeline.unsupported.values()
         unsupported += impossible_with_trim(pipeline)
-    if address.is_undecrypted:
-        unsupported.append("enc")
-    return list(dict.fromkeys(unsupported))
+    return tuple(dict.fromkeys(unsupported))

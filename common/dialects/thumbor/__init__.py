@@ -9,11 +9,11 @@ docs/reference/thumbor.md lists what is supported.
 import hmac
 import re
 from base64 import urlsafe_b64encode
-from dataclasses import dataclass, field
-from functools import partial
+from dataclasses import dataclass, field, replace
+from functools import lru_cache, partial
 from urllib.parse import quote, unquote, unquote_to_bytes
 
-from common.dialects import Description, UrlOptions
+from common.dialects import CACHED_OPTIONS, Description, UrlOptions
 from common.dialects.thumbor.filters import Filters, read_filters
 from common.dialects.thumbor.layout import Area, Layout, Position, Side
 from common.dialects.thumbor.meta import write_meta
@@ -102,15 +102,23 @@ def parse(path: str, config: Config) -> UrlOptions:
     Raises InvalidParameter for a wrong path, and UnsupportedOptions if it needs an option that this service lacks.
     """
     parts = _split(path)
+    # Only the response to `meta` depends on the address.
+    relevant = parts if parts["meta"] else parts | {"address": ""}
+    options = _read_options(tuple(relevant.items()), config)
+    return replace(options, address=_address(parts["address"]))
+
+
+@lru_cache(maxsize=CACHED_OPTIONS)
+def _read_options(named_parts: tuple[tuple[str, str], ...], config: Config) -> UrlOptions:
+    parts = dict(named_parts)
     layout = _layout(parts)
-    filters = read_filters(unquote(parts["filters"] or ""))
+    filters = read_filters(unquote(parts["filters"]))
     _check_supported(parts, layout, filters)
-    address = _address(parts["address"])
 
     ignored = list(filters.ignored)
     description = None
     if parts["meta"]:
-        description = Description(partial(write_meta, layout, filters, address))
+        description = Description(partial(write_meta, layout, filters, _address(parts["address"])))
         if layout.is_smart:
             ignored.append("smart with meta")
 
@@ -118,7 +126,6 @@ def parse(path: str, config: Config) -> UrlOptions:
     is_lossless = filters.quality == 100
     return UrlOptions(
         processing=partial(processing_for, layout, filters),
-        address=address,
         auto_formats=frozenset({Format.WEBP}) if offers_webp else frozenset(),
         optimizations=Optimizations.of_url(names_quality=bool(filters.quality), is_lossless=is_lossless),
         lossless_webp=is_lossless and not filters.max_bytes,
@@ -129,14 +136,14 @@ def parse(path: str, config: Config) -> UrlOptions:
     )
 
 
-def _split(path: str) -> re.Match[str]:
-    """Returns the parts of a path, by the names of the groups in `_PATH`."""
+def _split(path: str) -> dict[str, str]:
+    """Returns the parts of a path, by the names of the groups in `_PATH`. A missing part is empty."""
     if len(path) > LONGEST_PATH:
         raise InvalidParameter("path", f"may have {LONGEST_PATH} characters")
     parts = _PATH.fullmatch(_ENCODED_OPTION.sub(_decode_separators, path))
     if not parts:
         raise InvalidParameter("path", "must end with the picture's address, as in 300x200/example.com/cat.jpg")
-    return parts
+    return parts.groupdict("")
 
 
 def _decode_separators(option: re.Match[str]) -> str:
@@ -144,7 +151,7 @@ def _decode_separators(option: re.Match[str]) -> str:
     return _ENCODED_SEPARATOR.sub(lambda escape: unquote(escape[0]), option[0])
 
 
-def _check_supported(parts: re.Match[str], layout: Layout, filters: Filters) -> None:
+def _check_supported(parts: dict[str, str], layout: Layout, filters: Filters) -> None:
     """Raises UnsupportedOptions with the names of all options that this service can't apply."""
     refused = []
     if parts["debug"]:
@@ -157,7 +164,7 @@ def _check_supported(parts: re.Match[str], layout: Layout, filters: Filters) -> 
         raise UnsupportedOptions(list(dict.fromkeys(refused)))
 
 
-def _layout(parts: re.Match[str]) -> Layout:
+def _layout(parts: dict[str, str]) -> Layout:
     edges = re.split("[x:]", parts["area"] or "0x0:0x0")
     # thumbor reads a tolerance only after a corner.
     tolerance = whole(parts["tolerance"] or "0") if parts["corner"] else 0
@@ -176,13 +183,13 @@ def _layout(parts: re.Match[str]) -> Layout:
     )
 
 
-def _alignment(horizontal: str | None, vertical: str | None) -> Position | None:
+def _alignment(horizontal: str, vertical: str) -> Position | None:
     if not horizontal and not vertical:
         return None
     return _ALIGNMENTS[horizontal or "center"], _ALIGNMENTS[vertical or "middle"]
 
 
-def _side(text: str | None) -> Side:
+def _side(text: str) -> Side:
     return "orig" if text == "orig" else whole(text or "0")
 
 

@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 from importlib.util import find_spec
 from operator import attrgetter
 from typing import NamedTuple
@@ -134,6 +135,7 @@ def _largest_expense(by_step: dict[str, float], by_mark: dict[UUID, float], *, i
     return max(expenses, key=attrgetter("milliseconds"))
 
 
+@lru_cache(maxsize=512)
 def render_seconds(processing: Processing, input_format: Format, size: Size, frames: int) -> float:
     """Returns the CPU seconds of a render, if its marks are small."""
     return sum(_milliseconds_by_step(processing, input_format, size, frames).values()) / 1000

@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from decimal import Decimal
+from functools import cached_property
 from uuid import UUID
 
 from common.domain.jobs import abilities
@@ -43,7 +44,7 @@ _WORD_AFTER_SEPARATOR = re.compile(r"[,;&/] *(\w+)")
 _CANONICAL_STEP = re.compile(r"[\w:.+=~-]+", re.ASCII)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Processing:
     """The steps that change a picture's pixels, and what the output steps say about its file.
 
@@ -73,7 +74,7 @@ class Processing:
     lossless: bool = False
     keeps_gamut: bool = False
 
-    @property
+    @cached_property
     def canonical(self) -> str:
         """The canonical text, in a fixed order: the page or second, then the steps, then the other output steps."""
         parts = []
