@@ -15,7 +15,6 @@ import hashlib
 import os
 import shutil
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, asynccontextmanager, closing, contextmanager, nullcontext, suppress
 from functools import partial
 from io import BufferedWriter, FileIO
@@ -26,7 +25,7 @@ from uuid import uuid4
 
 from common.adapters.files.listing import sorted_files
 from common.adapters.files.owner_hash import read_owner_hash, write_owner_hash
-from common.adapters.threads import THREADS, run_to_end
+from common.adapters.threads import THREADS, Threads, wait_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, StoreFault, Unavailable
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head, UploadLink
 from common.runtime.disk import flush_to_disk
@@ -54,7 +53,7 @@ class FileBlobStore:
         self._root = root.absolute()
         self._has_buckets = False
         self._incoming = f"{self._root}/.incoming"
-        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="files")
+        self._threads = Threads(THREADS, "files")
         # If the folder can't be used, `check` says so. The program starts all the same.
         with suppress(OSError):
             _remove_leftovers(Path(self._incoming))
@@ -271,7 +270,7 @@ class FileBlobStore:
                 yield file, path
         finally:
             with suppress(FileNotFoundError):
-                Path(path).unlink()
+                os.unlink(path)  # noqa: PTH108
 
     def _sync_folders(self, target: str) -> None:
         # All folders up to the root, because another put may have made one of them without syncing it.
@@ -283,7 +282,7 @@ class FileBlobStore:
     async def _call(self, call: Callable[[], T]) -> T:
         """Runs the call in a thread, and translates the system's errors."""
         try:
-            return await run_to_end(self._threads, call)
+            return await wait_to_end(self._threads.start(call))
         except OSError as error:
             kind = Full if error.errno in DISK_FULL else Unavailable if error.errno in EXHAUSTED else StoreFault
             raise kind("object store", f"{type(error).__name__}: {error}") from error
@@ -355,7 +354,7 @@ def _place(move: Callable[[str, str], None], path: str, target: str) -> None:
             return move(path, target)
         # mkdir raises FileExistsError if the folder existed, and was gone when it looked again.
         with suppress(FileNotFoundError, FileExistsError):
-            Path(target).parent.mkdir(parents=True, exist_ok=True)
+            os.makedirs(target.rpartition("/")[0], exist_ok=True)  # noqa: PTH103
     return move(path, target)
 
 

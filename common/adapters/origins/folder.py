@@ -7,21 +7,21 @@ A file's *validator* consists of its modification time and its size. It is compa
 never gets a mixture of two versions. `folder_root.py` decides which files may be opened.
 """
 
-import asyncio
 import hashlib
 import os
 import sys
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, asynccontextmanager, suppress
 from email.utils import formatdate
+from functools import partial
 from io import FileIO
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from common.adapters.origins import silence_limit, time_limit
 from common.adapters.origins.folder_root import FolderRoot
+from common.adapters.threads import Threads
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import FilePart, LocalFile, OriginFile, PartRequest
 
@@ -55,10 +55,10 @@ class FolderOrigin:
     ) -> None:
         self._root = FolderRoot(root, excluded_folders, dot_folders)
         self._time_limit_seconds = time_limit_seconds
-        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="folder")
+        self._threads = Threads(THREADS, "folder")
 
     async def close(self) -> None:
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._threads.close()
 
     @asynccontextmanager
     async def open(self, path: str, validator: str = "", target: str = "") -> AsyncIterator[OriginFile | None]:
@@ -151,7 +151,7 @@ class FolderOrigin:
     async def _in_thread(self, call: Callable[..., T], *arguments: object) -> T:
         """Runs a blocking call, and translates its OSError into the port's errors."""
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._threads, call, *arguments)
+            return await self._threads.start(partial(call, *arguments))
         except OSError as error:
             reason = f"cannot read in the folder {self._root.path}: {error.strerror}"
             if isinstance(error, PermissionError):

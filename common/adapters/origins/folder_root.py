@@ -50,7 +50,9 @@ class FolderRoot:
 
     def __init__(self, path: Path, excluded_folders: Collection[Path], dot_folders: Collection[str]) -> None:
         self.path = path
-        self._excluded_folders = excluded_folders
+        # Paths are strings here, because pathlib takes longer than the system calls.
+        self._root = str(path)
+        self._excluded_folders = [str(each) for each in excluded_folders]
         self._dot_folders = dot_folders
 
     def use_file(self, path: str, use: Callable[[int, str], T]) -> T:
@@ -60,7 +62,8 @@ class FolderRoot:
         """
         for form in self._spellings(path):
             with _ignore_missing_file(), ExitStack() as stack:
-                descriptor = self._open_following_links(form, stack)
+                real_path = self._without_links(form)
+                descriptor = None if real_path is None else self._open_without_links(real_path, stack)
                 if descriptor is not None:
                     return use(descriptor, form)
 
@@ -89,7 +92,9 @@ class FolderRoot:
             return path
 
         composed = unicodedata.normalize("NFC", real_path)
-        composed_real_path = real_path if composed == real_path else self._real_path(composed)
+        if composed == real_path:
+            return real_path
+        composed_real_path = self._real_path(composed)
         if composed_real_path is not None and (self.path / composed_real_path).samefile(self.path / real_path):
             return composed
         return real_path
@@ -117,12 +122,11 @@ class FolderRoot:
 
     def _real_path(self, path: str) -> str | None:
         """Returns a file's real path, relative to the root. Returns None if it is missing or outside the root."""
-        real_root = self._real_root()
         for form in self._spellings(path):
-            real_path = os.path.realpath(self.path / form)
+            real_path = self._without_links(form)
             # `Path.is_file` would raise an error for a name that is too long.
-            if real_path.startswith(real_root) and os.path.isfile(real_path):  # noqa: PTH113
-                return real_path.removeprefix(real_root)
+            if real_path is not None and os.path.isfile(f"{self._root}/{real_path}"):  # noqa: PTH113
+                return real_path
         return None
 
     def _spellings(self, path: str) -> Iterator[str]:
@@ -142,27 +146,23 @@ class FolderRoot:
         mixed_forms = (each.removeprefix("/") for each in found)
         yield from (form for form in mixed_forms if form not in whole_forms)
 
-    def _real_root(self) -> str:
-        return os.path.realpath(self.path).rstrip("/") + "/"
-
-    def _open_following_links(self, path: str, stack: ExitStack) -> int | None:
-        """Opens a regular file, following symbolic links as long as the file is below the root.
-
-        Returns a descriptor that `stack` closes, or None if the file counts as missing.
-        """
-        # Resolving links is slow and most paths have none, so try the path directly first. A path with `..` could
-        # leave the root without any link, so such a path is always resolved.
-        if {"", ".", ".."}.isdisjoint(path.split("/")):
-            with suppress(OSError):
-                descriptor = self._open_without_links(path, stack)
-                if descriptor is not None:
-                    return descriptor
-
-        real_root = self._real_root()
+    def _without_links(self, path: str) -> str | None:
+        """Returns the real path that a path leads to, relative to the root, or None if that is outside the root."""
+        # `realpath` is slow, because it also visits each folder above the root.
+        if not self._may_lead_elsewhere(path):
+            return path
+        real_root = os.path.realpath(self._root).rstrip("/") + "/"
         real_path = os.path.realpath(self.path / path)
-        if not real_path.startswith(real_root):
-            return None
-        return self._open_without_links(real_path.removeprefix(real_root), stack)
+        return real_path.removeprefix(real_root) if real_path.startswith(real_root) else None
+
+    def _may_lead_elsewhere(self, path: str) -> bool:
+        """Whether any name on the path is a symbolic link, `..` or the like."""
+        visited = self._root
+        for name in path.split("/"):
+            visited += f"/{name}"
+            if name in ("", ".", "..") or os.path.islink(visited):  # noqa: PTH114
+                return True
+        return False
 
     def _open_without_links(self, path: str, stack: ExitStack) -> int | None:
         """Opens each folder on the path and then the file, and raises OSError at a symbolic link.
@@ -175,7 +175,7 @@ class FolderRoot:
         excluded = self._stat_excluded_folders()
 
         parent = None
-        for folder in (str(self.path), *folders):
+        for folder in (self._root, *folders):
             flags = _ROOT_FLAGS if parent is None else _FOLDER_FLAGS  # The root itself may be a link.
             parent = os.open(folder, flags, dir_fd=parent)
             stack.callback(os.close, parent)
@@ -193,7 +193,7 @@ class FolderRoot:
         statuses = []
         for folder in self._excluded_folders:
             with suppress(FileNotFoundError):
-                statuses.append(folder.stat())
+                statuses.append(os.stat(folder))  # noqa: PTH116
         return statuses
 
 

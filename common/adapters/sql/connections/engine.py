@@ -109,7 +109,7 @@ def _sqlite(path: str, pool_size: int, time_limit_seconds: float) -> AsyncEngine
 def connect_sqlite(path: str, time_limit_seconds: float) -> sqlite3.Connection:
     """Returns a connection like those of an engine, for use without SQLAlchemy."""
     Path(path).parent.mkdir(parents=True, exist_ok=True)
-    connection = sqlite3.connect(path, timeout=time_limit_seconds, isolation_level=None)
+    connection = sqlite3.connect(path, timeout=time_limit_seconds, isolation_level=None, check_same_thread=False)
     try:
         configure_sqlite(connection)
     except BaseException:

@@ -1,16 +1,18 @@
-"""Executes prepared statements on SQLite, with one hop to a connection's thread for all the calls that are waiting.
+"""Executes prepared statements on SQLite.
 
-Waiting writes share a transaction, and so its commit. A caller gets its result only after that commit. A call that is
-cancelled before it begins is skipped. One that has begun is finished, because only the thread ever touches the
-connection.
+A lookup runs on the event loop, because it is quicker than a hop to a thread, and no writer holds up a reader.
+
+Writes take one hop to a connection's thread for all the calls that are waiting. They share a transaction, and so its
+commit. A caller gets its result only after that commit. A call that is cancelled before it begins is skipped. One that
+has begun is finished, because only the thread ever touches the connection.
 """
 
 import asyncio
 import sqlite3
 from collections import deque
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeVar
 
 from sqlalchemy import exc
@@ -18,33 +20,52 @@ from sqlalchemy import exc
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.engine import REFRESH_SCHEMA, connect_sqlite
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script, Steps
+from common.adapters.threads import Threads
 
 T = TypeVar("T")
 CALLS_PER_HOP = 64
+# A reader is locked out only while another process recovers or removes the log. It tries again after this pause.
+LOCKED_OUT_SECONDS = 0.01
 
 
 class SqliteExecutor:
-    """Runs statements on a SQLite file, with separate channels for lookups and writes.
+    """Runs statements on a SQLite file, with one connection for lookups and one for writes.
 
     `write_lock`: held by whoever writes in this process, because SQLite itself only polls for its lock.
     """
 
     def __init__(self, path: str, time_limit_seconds: float, write_lock: asyncio.Lock) -> None:
-        self._lookups = _Channel(_Reader(path, time_limit_seconds), asyncio.Lock())
+        self._reader = _Connection(path, time_limit_seconds=0)
         self._writes = _Channel(_Writer(path, time_limit_seconds), write_lock)
 
     async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool) -> Sequence[Row]:
         def script() -> Steps[Sequence[Row]]:
             return (yield statement, parameters)
 
-        return await (self._lookups if statement.statement.is_select else self._writes).call(script, durable=durable)
+        if not statement.statement.is_select:
+            return await self.run(script, durable=durable)
+        while True:  # until the caller's time limit
+            try:
+                return follow_script(self._reader.connection, script())
+            except sqlite3.Error as error:
+                if not getattr(error, "sqlite_errorname", "").startswith("SQLITE_BUSY"):
+                    raise _wrapped(error) from error
+            await asyncio.sleep(LOCKED_OUT_SECONDS)
 
     async def run(self, script: Script[T], *, durable: bool) -> T:
-        return await self._writes.call(script, durable=durable)
+        try:
+            return await self._writes.call(script, durable=durable)
+        except sqlite3.Error as error:
+            raise _wrapped(error) from error
 
     async def close(self) -> None:
-        await self._lookups.close()
+        self._reader.close()
         await self._writes.close()
+
+
+def _wrapped(error: sqlite3.Error) -> Exception:
+    """Returns the error as SQLAlchemy would raise it."""
+    return exc.DBAPIError.instance(None, None, error, sqlite3.Error)
 
 
 def follow_script(connection: sqlite3.Connection, steps: Steps[T]) -> T:
@@ -73,8 +94,8 @@ class _Call:
     error: Exception | None = None
 
 
-class _Reader:
-    """A connection, for use in one thread."""
+class _Connection:
+    """A connection that opens when it is needed. `time_limit_seconds`: how long it blocks while it is locked out."""
 
     def __init__(self, path: str, time_limit_seconds: float) -> None:
         self._path = path
@@ -93,20 +114,8 @@ class _Reader:
         if connection is not None:
             connection.close()
 
-    def execute(self, calls: list[_Call]) -> None:
-        for call in calls:
-            try:
-                self._follow(call)
-            except Exception as error:  # noqa: BLE001 - its caller gets it
-                call.error = error
 
-    def _follow(self, call: _Call) -> None:
-        """Runs the call's script."""
-        if not call.future.cancelled():
-            call.result = follow_script(self.connection, call.script())
-
-
-class _Writer(_Reader):
+class _Writer(_Connection):
     """Runs the calls in one transaction, which waits for the disk if one of them is durable."""
 
     def execute(self, calls: list[_Call]) -> None:
@@ -117,7 +126,8 @@ class _Writer(_Reader):
             self.connection.execute("BEGIN IMMEDIATE")
             self.connection.execute(REFRESH_SCHEMA)
             for call in calls:
-                self._follow(call)
+                if not call.future.cancelled():
+                    call.result = follow_script(self.connection, call.script())
             self.connection.execute("COMMIT")
         except Exception as error:  # noqa: BLE001 - its caller gets it
             self.close()  # rolls back, whatever state the connection is in
@@ -131,12 +141,12 @@ class _Writer(_Reader):
 
 
 class _Channel:
-    """Passes calls to a connection's thread."""
+    """Passes calls to the writer's thread."""
 
-    def __init__(self, connection: _Reader, lock: asyncio.Lock) -> None:
+    def __init__(self, connection: _Writer, lock: asyncio.Lock) -> None:
         self._connection = connection
         self._lock = lock
-        self._thread: ThreadPoolExecutor | None = None
+        self._thread = Threads(1, "sqlite")
         self._waiting: deque[_Call] = deque()
         self._passing: asyncio.Task[None] | None = None
 
@@ -145,18 +155,14 @@ class _Channel:
         self._waiting.append(_Call(script, durable, future))
         if self._passing is None or self._passing.done():
             self._passing = asyncio.create_task(self._pass_on())
-        try:
-            return await future
-        except sqlite3.Error as error:  # wrapped, as SQLAlchemy would
-            raise exc.DBAPIError.instance(None, None, error, sqlite3.Error) from error
+        return await future
 
     async def _pass_on(self) -> None:
-        self._thread = self._thread or ThreadPoolExecutor(1, "sqlite")
         while self._waiting:
             async with self._lock:
                 calls = [self._waiting.popleft() for _ in range(min(len(self._waiting), CALLS_PER_HOP))]
                 if calls := [call for call in calls if not call.future.cancelled()]:
-                    await asyncio.get_running_loop().run_in_executor(self._thread, self._connection.execute, calls)
+                    await self._thread.start(partial(self._connection.execute, calls))
             for call in calls:
                 if call.future.cancelled():
                     continue
@@ -169,8 +175,7 @@ class _Channel:
         while self._passing is not None and not self._passing.done():
             await asyncio.wait([self._passing])
         thread = self._thread
-        self._thread = None
-        if thread is not None:
-            closed = asyncio.get_running_loop().run_in_executor(thread, self._connection.close)
-            thread.shutdown(wait=False)
-            await closed
+        self._thread = Threads(1, "sqlite")  # for a call that comes later
+        closed = thread.start(self._connection.close)
+        thread.close()
+        await closed
