@@ -4,6 +4,7 @@ Without it, even a deletion or a revocation can't be written.
 """
 
 import shutil
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -16,6 +17,9 @@ from common.ports.blob_store import BlobStore, Bucket
 RESERVE_BYTES = 32 * 1024 * 1024
 # For the renditions of uploads that were accepted.
 RESULTS_BYTES = 32 * 1024 * 1024
+# A measurement that leaves this much to spare holds for AMPLE_SECONDS. That much is for what others write meanwhile.
+AMPLE_BYTES = 1024 * 1024 * 1024
+AMPLE_SECONDS = 1.0
 _DETAIL = (
     "The server's disk is nearly full, so it stores no new pictures. Delete images, or ask the operator to make room."
 )
@@ -34,6 +38,9 @@ class ReservingBlobStore:
         self._database = database
         self._is_on_disk = is_on_disk
         self._writing_bytes = 0
+        # What may be written until `_measure_at` without another look at the disk.
+        self._allowance_bytes = 0
+        self._measure_at = 0.0
 
     async def put(
         self,
@@ -74,20 +81,26 @@ class ReservingBlobStore:
         size_bytes = size_bytes if self._is_on_disk else 0
         self._require(self._writing_bytes + size_bytes, is_accepted=is_accepted)
         self._writing_bytes += size_bytes
+        self._allowance_bytes -= size_bytes
         try:
             yield
         finally:
             self._writing_bytes -= size_bytes
 
     def _require(self, size_bytes: int, *, is_accepted: bool) -> None:
+        if size_bytes < self._allowance_bytes and time.monotonic() < self._measure_at:
+            return
         folder = self._database.parent
-        needed = size_bytes + RESERVE_BYTES + (0 if is_accepted else RESULTS_BYTES + _size_of(self._database))
+        for_new = RESERVE_BYTES + RESULTS_BYTES + _size_of(self._database)
+        needed = size_bytes + (RESERVE_BYTES if is_accepted else for_new)
         try:
             usage = shutil.disk_usage(folder)
         except FileNotFoundError:
             return  # the first write makes the folder
         except OSError as error:
             raise Unavailable("object store", f"{type(error).__name__}: {error}") from error
+        self._allowance_bytes = usage.free - for_new - self._writing_bytes - AMPLE_BYTES
+        self._measure_at = time.monotonic() + AMPLE_SECONDS
         # Some file systems report no size at all.
         if usage.total and usage.free < needed:
             reason = f"the disk of {folder} has {usage.free >> 20} MiB free, and needs more than {needed >> 20} MiB"

@@ -1,12 +1,12 @@
 """Adds up the CPU time that render processes spend for one call, whether it succeeds, fails or is repeated."""
 
-import os
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from pathlib import Path
 
+_SCHEDULER_CLOCK = 2
 _SPENT: ContextVar[list[float] | None] = ContextVar("CPU seconds", default=None)
 
 
@@ -40,9 +40,10 @@ def metered(pid: int, max_seconds: float) -> Iterator[None]:
 
 
 def _cpu_seconds(pid: int) -> float | None:
-    """Source: `utime` and `stime` in proc(5)."""
+    """Reads a process's CPU clock. Linux derives its id from the process's, as clock_getcpuclockid(3) does."""
+    if sys.platform != "linux":
+        return None
     try:
-        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-    except (OSError, IndexError):
+        return time.clock_gettime(~pid << 3 | _SCHEDULER_CLOCK)
+    except OSError:
         return None

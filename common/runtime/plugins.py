@@ -67,6 +67,7 @@ def load_plugins() -> None:
             raise WrongConfiguration(
                 f"plugin {package}", f"{entry.value}: {why}. Correct the plugin, or uninstall it."
             ) from None
+    parse.cache_clear()  # it may have taken a plugin's step for an absent one
 
 
 def plugin_steps() -> list[type[PluginStep]]:

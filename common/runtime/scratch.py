@@ -51,7 +51,7 @@ def restore_scratch_folder() -> None:
             return
         folder, lock = _folders[-1]
         with suppress(OSError):
-            if os.path.samestat((folder / LOCK).lstat(), os.fstat(lock.fileno())):
+            if os.path.samestat(os.lstat(lock.name), os.fstat(lock.fileno())):
                 return
         folder.parent.mkdir(0o700, parents=True, exist_ok=True)
         _folders[-1] = _locked_folder(folder.parent)

@@ -5,7 +5,7 @@ import hashlib
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 from uuid import UUID, uuid4
 from weakref import WeakValueDictionary
@@ -32,17 +32,20 @@ def temporary_paths() -> Iterator[NewPath]:
 
     The files are removed at the end of the block.
     """
+    folder = ""
 
-    @cache
-    def folder() -> str:
-        restore_scratch_folder()
-        # A cancelled copy may still write for a moment. Such a file goes with the process's other temporary files.
-        return closing.enter_context(tempfile.TemporaryDirectory(prefix="image-", ignore_cleanup_errors=True))
+    def new_path() -> Path:
+        nonlocal folder
+        if not folder:
+            restore_scratch_folder()
+            # A cancelled copy may still write for a moment. Such a file goes with the process's other temporary files.
+            folder = closing.enter_context(tempfile.TemporaryDirectory(prefix="image-", ignore_cleanup_errors=True))
+        return Path(folder, uuid4().hex)
 
     with suppress(OSError):  # for a render's unnamed files, which need no folder if they are small
         restore_scratch_folder()
     with ExitStack() as closing:
-        yield lambda: Path(folder(), uuid4().hex)
+        yield new_path
 
 
 @contextmanager

@@ -12,11 +12,11 @@ from unittest.mock import patch
 
 from PIL import Image, ImageOps
 
+from common.domain.processings.processing import parse
 from common.domain.steps import STEPS
 from common.runtime.plugins import load_plugins
 from gateway.links.check_link import verify_link
 from image_processor_plugin import Choice, Color, Integer, Number, Refused, Step
-from worker.renders.serve_call import parse_cached
 
 
 class Border(Step):
@@ -104,7 +104,7 @@ class Unloadable(Ghost):
 
 
 def _forget():
-    for cached in (load_plugins, parse_cached, verify_link):
+    for cached in (load_plugins, parse, verify_link):
         cached.cache_clear()
 
 

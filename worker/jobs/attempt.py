@@ -13,6 +13,7 @@ from pathlib import Path
 from common.domain.images.rendition import Remake, Result
 from common.domain.jobs.job import Check, Job
 from common.domain.jobs.report import Tally
+from common.domain.processings.processing import parse
 from common.observability.telemetry import IN_PROGRESS, QUEUE_SECONDS, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -28,7 +29,6 @@ from worker.jobs.leases import renewing_leases
 from worker.jobs.policy import ProcessPolicy
 from worker.jobs.postpone_job import may_wait_for_unfit
 from worker.renders.pass_on import passing_on
-from worker.renders.serve_call import parse_cached
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,7 +101,7 @@ class Attempt:
         renderer = self._worker.renderer
 
         original = await files.source(job)
-        steps = parse_cached(job.task.processing)
+        steps = parse(job.task.processing)
         watermarks = [await files.mark(job, mark_id, new_path) for mark_id in steps.marks]
 
         with stage("render"):

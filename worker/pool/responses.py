@@ -20,7 +20,9 @@ from common.ports.renderer import ResultBuffer
 from worker.pool.render_process import Outcome
 
 _RESPONSE = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
-_SHORT_BASE64 = r"([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
+_RESULT_FORMATS = set(Format) - set(MEASURED)
+_COLOR = re.compile(r"(#[0-9a-f]{6})?")
+_SHORT_BASE64 = re.compile(r"([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 _DETAIL_CHARACTERS = 1000
 # A file of one piece is copied in well under a millisecond, which isn't worth a change of thread.
 _PIECE_BYTES = 1 << 17
@@ -57,10 +59,10 @@ def _is_possible(measured: Measured) -> bool:
 def _is_harmless(rendered: Rendered) -> bool:
     """With the type `text/html`, a result could steal a token from the web page."""
     return (
-        rendered.content_type in set(Format) - set(MEASURED)
+        rendered.content_type in _RESULT_FORMATS
         and all(0 < side < 1 << 31 for side in (rendered.width, rendered.height))
-        and bool(re.fullmatch(r"(#[0-9a-f]{6})?", rendered.color or ""))
-        and bool(re.fullmatch(_SHORT_BASE64, rendered.thumbhash or ""))
+        and bool(_COLOR.fullmatch(rendered.color or ""))
+        and bool(_SHORT_BASE64.fullmatch(rendered.thumbhash or ""))
     )
 
 

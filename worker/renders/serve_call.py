@@ -7,13 +7,12 @@ import asyncio
 import time
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import lru_cache
 from pathlib import Path
 
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.report import Tally
-from common.domain.processings import processing
+from common.domain.processings.processing import parse
 from common.domain.sources.variant import SMALL_BYTES, Variant
 from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, TryLater, Unavailable
 from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage
@@ -26,9 +25,6 @@ from common.runtime.stop_signals import mark_working
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
 from worker.renders.pass_on import kind_of, passing_on
 from worker.renders.render_slots import RenderSlots
-
-# Most pictures have one of a few processings.
-parse_cached = lru_cache(maxsize=256)(processing.parse)
 
 
 class RequestRenderer:
@@ -107,7 +103,7 @@ class RequestRenderer:
         if isinstance(request, MeasureRequest):
             async with self._slots.slot(request.lane):
                 return await self._renderer.measure(original, request.lane.owner, MEASURE_SECONDS, request.page)
-        steps = parse_cached(request.processing)
+        steps = parse(request.processing)
         target = ResultBuffer(new_path)
         marks = [await self._marks.fetch(ports, each, new_path) for each in request.marks]
         async with self._slots.slot(request.lane):

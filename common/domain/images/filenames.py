@@ -5,6 +5,7 @@ A safe name isn't a path, has at most 255 characters, and none that could deceiv
 
 import mimetypes
 import unicodedata
+from functools import lru_cache
 from pathlib import PurePosixPath
 
 from common.formats import Format
@@ -21,6 +22,8 @@ for _kind in Format:
 
 
 def without_controls(text: str) -> str:
+    if text.isprintable():  # none of those characters is
+        return text
     return "".join(
         char
         for char in text
@@ -42,12 +45,18 @@ def safe_name(sent: str | None, content_type: str) -> str:
 
 def fitting_name(name: str, content_type: str) -> str:
     """Returns the name with an extension that fits the content, so that nobody saves a picture as `cat.html`."""
-    # Only the last extension counts: `guess_type` takes `cat.png.gz` for a PNG.
-    known = _TYPES.guess_type(f"name{PurePosixPath(name).suffix}", strict=False)[0] or ""
+    path = PurePosixPath(name)
+    known = _type_of(path.suffix)
     if known == content_type:
         return name
-    stem = PurePosixPath(name).stem if known.startswith("image/") else name
+    stem = path.stem if known.startswith("image/") else name
     return stem + _extension(content_type)
+
+
+@lru_cache(maxsize=64)
+def _type_of(suffix: str) -> str:
+    """Takes only the last extension, because `guess_type` takes `cat.png.gz` for a PNG."""
+    return _TYPES.guess_type(f"name{suffix}", strict=False)[0] or ""
 
 
 def _extension(content_type: str) -> str:

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from decimal import Decimal
-from functools import cached_property
+from functools import cached_property, lru_cache
 from uuid import UUID
 
 from common.domain.jobs import abilities
@@ -254,6 +254,8 @@ def _takes_text(name: str) -> bool:
     return name in STEPS and STEPS[name].takes_text
 
 
+# Most pictures have one of a few processings.
+@lru_cache(maxsize=256)
 def parse(text: str, *, keeps_unknown: bool = False) -> Processing:
     """Parses the text of a processing.
 

@@ -9,6 +9,7 @@ that it applies to every picture. Where sources overlap, an address must not get
 
 import re
 from collections.abc import Collection, Mapping, Sequence
+from functools import lru_cache
 from string import punctuation
 from typing import NamedTuple
 from urllib.parse import quote, unquote
@@ -221,12 +222,17 @@ def _innermost(sources: Collection[Source], match: _Match) -> _Match:
 
 def _rest_after(origin: str, address: str) -> str | None:
     """Returns the rest of the address if it begins with the origin, however either is percent-encoded."""
-    origin_segments = _normalized(origin).split("/")[:-1]
+    origin_segments = _decoded_folders(origin)
     segments = _normalized(address).split("/")
     count = len(origin_segments)
-    if [unquote(each) for each in segments[:count]] != [unquote(each) for each in origin_segments]:
+    if len(segments) < count or tuple(map(unquote, segments[:count])) != origin_segments:
         return None
     return "/".join(segments[count:])
+
+
+@lru_cache(maxsize=1024)
+def _decoded_folders(origin: str) -> tuple[str, ...]:
+    return tuple(map(unquote, _normalized(origin).split("/")[:-1]))
 
 
 def _normalized(address: str) -> str:

@@ -14,6 +14,7 @@ from fastapi.routing import iter_route_contexts
 from structlog.testing import capture_logs
 
 from cli.embedded.settings import folder_settings
+from common.adapters.disk_reserve import AMPLE_SECONDS
 from common.adapters.sql.accounts.audit import SqlAuditLog
 from common.domain.accounts.principal import Principal, pseudonym
 from common.ports import Stores
@@ -333,6 +334,7 @@ async def test_commands_and_deletions_are_recorded_on_a_full_disk(site, tmp_path
     image = await site.image()
     assert await command("keys", "add", "shop", "--account=alice") == by("command", "shop", "key.add")
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10**9, free=0))
+    await asyncio.sleep(AMPLE_SECONDS)
     await site.send("POST", IMAGES, status=503, files={"file": RED})
 
     assert await command("keys", "revoke", "shop") == by("command", "shop", "key.revoke")
