@@ -7,8 +7,9 @@ A step needs no signature if it is cheap and can't weaken a protection. Any othe
 from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress
+from functools import lru_cache
 
-from common.dialects import Original, UrlOptions
+from common.dialects import CACHED_OPTIONS, Original, UrlOptions
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import Processing
 from common.domain.steps import STEPS, Crop, Margin, Overlay, Pad, Redact, Resize, Watermark
@@ -36,7 +37,8 @@ _MAX_BACKGROUNDS = 3
 _SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
 
 
-def check_unsigned(options: UrlOptions, allowed: Collection[str] = (), *, presets_only: bool = False) -> None:
+@lru_cache(maxsize=CACHED_OPTIONS)
+def check_unsigned(options: UrlOptions, allowed: frozenset[str] = frozenset(), *, presets_only: bool = False) -> None:
     """Raises SignatureNeeded, with the names of the options that need a signature, if there are any.
 
     `allowed` is the source's `unsigned`. The check uses a sample picture, so a refused request fetches no original.

@@ -22,7 +22,6 @@ from common.domain.images.image import Image, OriginCopy, Priority, Upload
 from common.domain.images.upload_options import UploadOptions
 from common.domain.sources.fetch import Finding
 from common.domain.sources.source import NO_PICTURE, SourcePath
-from common.domain.sources.variant import SMALL_BYTES
 from common.errors import (
     FileHidden,
     FileWithheld,
@@ -40,7 +39,7 @@ from common.ports.blob_store import Bucket
 from common.ports.work_limits import WorkLimits
 from gateway.images.copy_files import announce_discarded
 from gateway.images.get_image import wait_until_final
-from gateway.images.new_files import NEW_FILES, NewFile
+from gateway.images.new_files import NEW_FILES, NewFile, NewFiles
 from gateway.paid_ports import paid_ports
 from gateway.sources.commit_copy import commit_new_copy
 from gateway.sources.download_file import Download, Downloader
@@ -111,10 +110,10 @@ class Fetch(NamedTuple):
 
 
 class Fetched(NamedTuple):
-    """The path's holder after a fetch. `content` is a new copy's file, if it is small."""
+    """The path's holder after a fetch. `file` is a new copy's, if it can stay in memory for its first picture."""
 
     holder: Upload | None
-    content: bytes | None = None
+    file: NewFile | None = None
 
 
 class Overtaken(Exception):
@@ -130,6 +129,7 @@ class CopyFetcher:
         self._policy = policy
         self._downloader = Downloader(ports, limits, policy)
         self._firewalls = Firewalls(ports, limits)
+        self._for_first_pictures = NewFiles()
         self.storer = CopyStorer(ports, limits)
 
     async def fetch(self, fetch: Fetch) -> Fetched:
@@ -157,13 +157,14 @@ class CopyFetcher:
             request = self._upload_request(fetch, download)
             image = await check_upload(self._ports, self._limits, self._policy.renditions, request)
             pending_file = None if source.is_folder else await self._store_unless_in_memory(image, download)
-            content = _small_content(download)  # the download is discarded when the block ends
+            content = download.file.content  # a file on disk is discarded when the block ends
+            in_memory = self._for_first_pictures.hold(image.id, content) if isinstance(content, bytes) else None
 
         if await commit_new_copy(self._ports, image):
             count_accepted(image)
             if pending_file:
                 self.storer.store_later(image, pending_file)
-            fetched = Fetched(image, content)
+            fetched = Fetched(image, in_memory)
         else:
             # Another image has taken the key meanwhile, or the source refuses the file.
             holder = await self._commit(fetch, sha256=image.sha256, validator=download.validator)
@@ -364,12 +365,6 @@ class CopyFetcher:
         if committed.withdrawn:
             await announce_discarded(self._ports, committed.withdrawn)
         return committed.holder
-
-
-def _small_content(download: Download) -> bytes | None:
-    """Returns the file's bytes if they are few enough to travel in a call to a worker."""
-    content = download.file.content
-    return content if isinstance(content, bytes) and len(content) <= SMALL_BYTES else None
 
 
 def _count_in_metrics(fetch: Fetch, result: str) -> None:

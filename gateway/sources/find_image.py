@@ -414,7 +414,7 @@ class PathImages:
             # Restoring a file is free for visitors, so a pause keeps them from making the gateway fetch it endlessly.
             with self._records.changing_path(path) as record:
                 record.no_refetch_until = time.monotonic() + FAILURE_SECONDS
-        return PathImage(path, holder, fetched.content)
+        return PathImage(path, holder, fetched.file)
 
     def _note_failure(self, fetch: _SharedFetch, error: ImageProcessorError) -> ImageProcessorError:
         """Remembers why the origin gave no picture, and returns the error that visitors get."""

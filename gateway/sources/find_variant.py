@@ -38,6 +38,7 @@ from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker
+from gateway.images.new_files import NewFile
 from gateway.paid_ports import paid_ports
 from gateway.sources.eviction import SourceStorage
 from gateway.sources.file_facts import FileFacts
@@ -68,7 +69,7 @@ class VariantRequest:
         is_new_image: The image was added while this request ran, so the store has no variant of it.
         for_placeholder: The variant only serves to obtain a mean colour and a ThumbHash. No URL shows its picture.
         optimizations: How the worker may depart from the steps to make a lighter file.
-        content: The image's file, if this request has just fetched it.
+        file: The image's file, if this request has just fetched it.
         edition: Renames the variants that an earlier release rendered wrongly (see editions.py).
     """
 
@@ -79,7 +80,7 @@ class VariantRequest:
     is_new_image: bool = field(default=False, compare=False)
     for_placeholder: bool = False
     optimizations: Optimizations = Optimizations.NONE
-    content: bytes | None = field(default=None, compare=False)
+    file: NewFile | None = field(default=None, compare=False)
     edition: int = field(init=False)
     id: VariantId = field(init=False)
 
@@ -279,7 +280,7 @@ class Variants:
                 request.upload,
                 request.steps,
                 self._policy,
-                content=request.content,
+                content=request.file.content if request.file else None,
                 key_prefix=request.key_prefix,
                 operators_marks=request.operators_marks,
             )
@@ -318,7 +319,7 @@ class Variants:
         may_be_fetched = request.upload.copy is not None or bool(request.steps.marks)
         if failure.code is FailureCode.SOURCE_MISSING and may_be_fetched:
             return
-        without_file = replace(request, content=None)  # the record must not keep the file in memory
+        without_file = replace(request, file=None)  # the record must not keep the file in memory
         self._facts.remember_failure(request.upload, without_file, request.visitor, failure)
 
     async def _pin_watermarks(self, visitor: Visitor, mark_ids: Collection[UUID]) -> None:

@@ -73,7 +73,7 @@ class Watermarks:
                     raise
                 return last_mark
         with self._records.changing_path(path) as record:
-            record.watermark = mark._replace(content=None)
+            record.watermark = mark._replace(file=None)
             record.watermark_until = time.monotonic() + GRACE_SECONDS
         return mark
 

@@ -41,6 +41,7 @@ from common.errors import ImageProcessorError
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.cache import Cache
+from gateway.images.new_files import NewFile
 from gateway.sources.recent_failures import PathFailure, RecentFailure, unraised
 
 # At most MAX_IMAGES path records hold an image. Each takes up to IMAGE_BYTES of memory.
@@ -61,12 +62,12 @@ FAILURE_WEIGHT = 5
 class PathImage(NamedTuple):
     """An image, and the path whose key it has.
 
-    `content`: its file, if this request has just fetched it.
+    `file`: its file, if this request has just fetched it.
     """
 
     path: SourcePath
     upload: Viewed
-    content: bytes | None = None
+    file: NewFile | None = None
 
 
 class _CachedImage(NamedTuple):

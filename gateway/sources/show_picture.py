@@ -247,7 +247,7 @@ class SourcePictures:
                 operators_marks=operators_marks,
                 is_new_image=originals.is_new_image,
                 optimizations=choose_optimizations(request, upload, processing, client.accept),
-                content=originals.image.content,
+                file=originals.image.file,
             )
             for processing in processings
         ]
