@@ -64,6 +64,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     everyday.everyday,
     everyday.uploads,
     everyday.paths,
+    everyday.start,
     wide.wide,
     everyday.changes,
     service.size,

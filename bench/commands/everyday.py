@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from bench import change_cost, path_cost, upload_cost
+from bench import change_cost, path_cost, start_cost, upload_cost
 from bench.commands import Out
 from bench.everyday import report
 from bench.everyday.scenarios import SCENARIOS, runs_on
@@ -73,6 +73,18 @@ def paths(
 ) -> None:
     """The CPU time of a new, a stored and a popular picture on one server, beside another commit."""
     path_cost.run(out, _resolve(against, "--against"), turns)
+
+
+def start(
+    against: Annotated[
+        str, typer.Option(metavar="REF", help="the commit to compare with; by default the last release")
+    ] = LAST_RELEASE,
+    turns: Annotated[int, typer.Option(metavar="N", min=1, help="turns for each row")] = start_cost.TURNS,
+    port: Annotated[int, typer.Option(min=0, help="a free port, which the commands call; 0 takes any")] = 0,
+    out: Out = Path("bench-results"),
+) -> None:
+    """The CPU time in which the help and the commands that call the API start, beside another commit."""
+    start_cost.run(out, _resolve(against, "--against"), turns, port)
 
 
 def changes(
