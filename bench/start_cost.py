@@ -23,7 +23,7 @@ TURNS = 10
 CHECKOUT = Path(__file__).parents[1]
 PROGRAM = sys.executable, "-c", "import cli; cli.start()"
 IMAGE_ID = UUID(int=1)
-# The arguments of each command that calls the API.
+# The arguments of each command that calls the API, except `takedown`, which 2.0.0 lacks.
 API_COMMANDS = {
     "token": "",
     "push": "pictures",
@@ -31,7 +31,6 @@ API_COMMANDS = {
     "export": "exported",
     "purge": "/s/shop/cat.jpg",
     "hide": f"{IMAGE_ID} redact:faces --yes",
-    "takedown": f"{IMAGE_ID}",
     "accounts list": "",
 }
 
