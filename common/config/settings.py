@@ -8,6 +8,9 @@ the command `standalone`. The last two run in one process.
 
 A draft is a set of settings that won't run a service as it is. For example, `serve` loads a draft to learn its data
 folder, adds the values that are recorded there, and loads again. A draft skips some checks; see `as_draft`.
+
+Nearly every command loads the settings, and few need the URL dialects. So this package imports a dialect only inside
+the function that uses it.
 """
 
 import os
@@ -18,7 +21,7 @@ from contextvars import ContextVar
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 from uuid import UUID
 
 from pydantic import (
@@ -55,12 +58,14 @@ from common.config.sources import SourceSettings
 from common.config.storage import StorageSettings
 from common.config.value_parsing import SECONDS, parse_value
 from common.config.worker import WorkerSettings
-from common.dialects.url_parser import UrlParser
 from common.domain.accounts.demo_accounts import subject_of
 from common.domain.delivery.link import link_path
 from common.errors import WrongConfiguration
 from common.runtime.logins import FileSecret
 from common.runtime.plugins import load_plugins
+
+if TYPE_CHECKING:
+    from common.dialects.url_parser import UrlParser
 
 DEVELOPMENT_PASSWORDS = (
     "image_processor:image_processor@",
@@ -264,7 +269,9 @@ class Settings(
         return super().signing_keys
 
     @cached_property
-    def url_parser(self) -> UrlParser:
+    def url_parser(self) -> "UrlParser":
+        from common.dialects.url_parser import UrlParser
+
         return UrlParser(
             sources=self.named_sources,
             presets=self.named_processings,

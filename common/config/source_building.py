@@ -10,7 +10,6 @@ from dataclasses import replace
 
 from common.config.cloudinary import credentials
 from common.config.source_fields import SourceFields, TrialSource
-from common.dialects.protections import protections_of
 from common.domain.sources.beginnings import Beginnings
 from common.domain.sources.cloudinary import Cloud
 from common.domain.sources.source import DefaultPreset, Source
@@ -57,6 +56,8 @@ def _key_prefix(name: str, fields: SourceFields) -> str:
 
 
 def _build_source(name: str, fields: SourceFields, owner: str, all_prefixes: Beginnings) -> Source:
+    from common.dialects.protections import protections_of
+
     key_prefix = _key_prefix(name, fields)
     return Source(
         name=name,

@@ -12,7 +12,6 @@ from dataclasses import dataclass, fields
 from urllib.parse import urlsplit
 
 from common.config.source_fields import SourceFields
-from common.dialects.protections import protections_of
 from common.domain.sources.beginnings import Beginnings
 from common.domain.sources.protection_gaps import public_twins
 from common.domain.sources.source import Source
@@ -119,6 +118,8 @@ def check_protections(sources: list[Source]) -> None:
 
 def _has_protections_of(public: Source, protected: Source) -> bool:
     """Returns whether `public` applies every protection that `protected` has."""
+    from common.dialects.protections import protections_of
+
     actual = protections_of(public.defaults)
     required = protections_of(protected.defaults)
     if any(cover.step.hides is not Hidden.FACES for cover in required.covers):

@@ -13,7 +13,7 @@ import os
 import re
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote, unquote
 
 from pydantic import BaseModel, Field, SecretStr, field_validator, model_validator
@@ -24,12 +24,13 @@ from common.config.source_building import build_sources, complete_sources, resol
 from common.config.source_conflicts import HostUse, check_aliases, check_hosts, check_key_prefixes, check_protections
 from common.config.source_fields import HostName, SourceFields, read_sources
 from common.config.value_parsing import SecretList
-from common.dialects.imgproxy import Config as ImgproxyConfig
-from common.dialects.protections import protections_of_preset
-from common.dialects.thumbor import Config as ThumborConfig
 from common.domain.sources.source import DefaultPreset, Source
 from common.domain.sources.source_addresses import locate
 from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, WrongConfiguration
+
+if TYPE_CHECKING:
+    from common.dialects.imgproxy import Config as ImgproxyConfig
+    from common.dialects.thumbor import Config as ThumborConfig
 
 # Matches `a1b2,c3d4`.
 _HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
@@ -153,6 +154,10 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
     @field_validator("imgproxy_presets")
     @classmethod
     def _check_imgproxy_presets(cls, value: list[str]) -> list[str]:
+        if not value:
+            return value
+        from common.dialects.imgproxy import Config as ImgproxyConfig
+
         # imgproxy allows `thumb = q:70`, which `parse_value` has split into ["thumb", "=", "q:70"]. Rejoin the parts.
         presets = re.sub(r"\s*=\s*", "=", "\n".join(value)).splitlines()
         ImgproxyConfig(presets=tuple(presets))  # the constructor parses each preset, and raises for a wrong one
@@ -234,7 +239,9 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         return complete_sources(sources, self._protective_preset()) if sources else {}
 
     @cached_property
-    def imgproxy(self) -> ImgproxyConfig:
+    def imgproxy(self) -> "ImgproxyConfig":
+        from common.dialects.imgproxy import Config as ImgproxyConfig
+
         prefix = (self.imgproxy_path_prefix or "").strip("/")
         return ImgproxyConfig(
             keys=tuple(zip(_decode_hex_list(self.imgproxy_key), _decode_hex_list(self.imgproxy_salt), strict=True)),
@@ -256,7 +263,9 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         )
 
     @cached_property
-    def thumbor(self) -> ThumborConfig:
+    def thumbor(self) -> "ThumborConfig":
+        from common.dialects.thumbor import Config as ThumborConfig
+
         key = self.thumbor_security_key
         return ThumborConfig(key=key.get_secret_value().encode() if key else None, auto_webp=self.thumbor_auto_webp)
 
@@ -265,6 +274,8 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
         Raises WrongConfiguration if the protections can't be applied.
         """
+        from common.dialects.protections import protections_of_preset
+
         config = self.imgproxy
         preset = DefaultPreset(config.presets, config.base_url, config.watermark_address, config.watermark_opacity)
         try:

@@ -17,10 +17,6 @@ from pydantic import BaseModel, Field, SecretStr, ValidationInfo, field_validato
 from common.config.cloudinary import PRESET_NAME, OnePreset, credentials
 from common.config.source_fields.addresses import ENDPOINT, HostName, normalize_origin
 from common.config.value_parsing import YEAR_SECONDS, AddressingStyle, parse_value, strip_quotes
-from common.dialects import imgix
-from common.dialects.imgix.query import Query, with_plain_separators
-from common.dialects.imgix.times import time_in
-from common.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS
 from common.domain.images.label_checks import LONGEST_KEY, folded
 from common.domain.sources.file_types import FILE_TYPES, RUN_BY_BROWSERS
 from common.domain.sources.ignored_files import can_be_shown
@@ -191,6 +187,8 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     @classmethod
     def _expand_unsigned_steps(cls, value: tuple[str, ...]) -> tuple[str, ...]:
         """Checks the names of the steps that URLs may use without a signature, and expands `all`."""
+        from common.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS
+
         names = tuple(name.lower().replace("_", "-") for name in value)
         # FURTHER_STEPS need a signature unless they are named here. FREE_STEPS never do, so naming them is harmless.
         signed_steps = (*FURTHER_STEPS, *(step.name for step in plugin_steps()))
@@ -341,6 +339,10 @@ def _check_file_extension(extension: str) -> None:
 
 def _check_default_query(query: str) -> None:
     """Raises ValueError or InvalidParameter unless the query can apply to every URL of a source."""
+    from common.dialects import imgix
+    from common.dialects.imgix.query import Query, with_plain_separators
+    from common.dialects.imgix.times import time_in
+
     is_well_formed = all("=" in pair for pair in query.split("&") if pair)
     if not is_well_formed or Query(query).unread.keys() & _PER_URL_PARAMETERS:
         raise ValueError("must be a query without preset and s, as in auto=format&q=70")
