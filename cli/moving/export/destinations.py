@@ -8,22 +8,22 @@ for its checksum: its size, and in a folder its time of modification too.
 import asyncio
 import errno
 import fcntl
-import hashlib
 import shutil
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING, TypeAlias
 from uuid import uuid4
 
 from cli.messages import WrongUsage
-from cli.moving.importing.bucket_source import S3Folder, open_bucket
 from cli.moving.importing.manifest import Line, follows_link, sha256_of, stays_inside
 from cli.moving.refused_names import detecting_refused_name
-from common.errors import BlobNotFound, Unavailable
-from common.ports.blob_store import Bucket
 from common.runtime.disk import flush_to_disk
+
+if TYPE_CHECKING:
+    from cli.moving.export.bucket_destination import BucketDestination
 
 SCRATCH = ".image-processor-export"
 # The errors by which file systems refuse a file's name.
@@ -81,55 +81,7 @@ class FolderDestination:
         await self.put(path, duplicate, content_type)
 
 
-@dataclass(frozen=True, slots=True)
-class BucketDestination:
-    """A folder in an S3 bucket. Its methods do what those of `FolderDestination` do."""
-
-    folder: S3Folder
-    scratch: Path
-
-    async def read(self, name: str) -> Path | None:
-        return await self.folder.download_export_file(name, self.scratch)
-
-    async def remove(self, name: str) -> None:
-        """Deletes a file, or empties it if the credentials can't delete, as is usual for backups."""
-        if not await self._size_bytes(name):  # The file is missing, or has been emptied already.
-            return
-        try:
-            await self.folder.blobs.delete(Bucket.RAW, self.folder.prefix + name)
-        except Unavailable:
-            empty = self.scratch / name
-            empty.write_bytes(b"")
-            await self.put(name, empty, "text/plain")
-
-    async def fingerprint(self, path: str) -> str:
-        """Returns the object's size as a text, or an empty text if there is no object."""
-        size_bytes = await self._size_bytes(path)
-        return "" if size_bytes is None else str(size_bytes)
-
-    async def _size_bytes(self, path: str) -> int | None:
-        try:
-            head = await self.folder.blobs.head(Bucket.RAW, self.folder.prefix + path, 1)
-        except BlobNotFound:
-            return None
-        return head.size_bytes
-
-    async def sha256(self, path: str) -> str:
-        digest = hashlib.sha256()
-        async with self.folder.blobs.open(Bucket.RAW, self.folder.prefix + path) as blob:
-            async for chunk in blob.chunks:
-                digest.update(chunk)
-        return digest.hexdigest()
-
-    async def put(self, path: str, file: Path, content_type: str) -> str:
-        await self.folder.blobs.put(Bucket.RAW, self.folder.prefix + path, file, content_type)
-        return str((await asyncio.to_thread(file.stat)).st_size)
-
-    async def copy(self, source: str, path: str, content_type: str) -> None:
-        await self.folder.blobs.copy(Bucket.RAW, self.folder.prefix + source, self.folder.prefix + path, content_type)
-
-
-Destination = FolderDestination | BucketDestination
+Destination: TypeAlias = "FolderDestination | BucketDestination"
 
 
 @asynccontextmanager
@@ -140,6 +92,10 @@ async def open_destination(location: str, addressing_style: str) -> AsyncIterato
     """
     with ExitStack() as stack:
         if location.lower().startswith("s3://"):
+            # These import all ports, which an export to a folder doesn't need.
+            from cli.moving.export.bucket_destination import BucketDestination
+            from cli.moving.importing.bucket_source import open_bucket
+
             async with open_bucket(
                 location, exclude=(), max_bytes=0, opt_ins=frozenset(), addressing_style=addressing_style
             ) as folder:

@@ -9,20 +9,21 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING
 
 import httpx
 
 from cli.messages import WrongUsage
-from cli.moving.importing.bucket_source import S3Folder, open_bucket
 from cli.moving.importing.columns import ListOptions
-from cli.moving.importing.downloads import SILENCE_SECONDS
 from cli.moving.importing.entry import ImportSource
 from cli.moving.importing.folder_source import DEFAULT_OPT_INS, LocalFolder
 from cli.moving.importing.manifest import MANIFEST, PENDING, UNFINISHED, Exported, FilesInBucket, FilesInFolder
-from cli.moving.importing.url_source import UrlList
 from cli.moving.push.find_files import format_of
 from common.config.settings import Settings
 from common.runtime.connections import DIRECT, trusting_also
+
+if TYPE_CHECKING:
+    from cli.moving.importing.bucket_source import S3Folder
 
 
 @asynccontextmanager
@@ -45,11 +46,17 @@ async def open_source(
 
     # This limits downloads. A local file needs no limit here, because the service refuses a large upload at its start.
     max_bytes = max(settings.max_file_bytes, settings.max_upload_bytes)
+    # The code for buckets and lists imports all ports, which the import of a folder doesn't need.
     if is_bucket:
+        from cli.moving.importing.bucket_source import open_bucket
+
         async with open_bucket(location, exclude, max_bytes, opt_ins, settings.s3_addressing_style) as bucket:
             with TemporaryDirectory() as scratch:
                 yield await _export_or_bucket(bucket, Path(scratch))
     elif is_list:
+        from cli.moving.importing.downloads import SILENCE_SECONDS
+        from cli.moving.importing.url_source import UrlList
+
         async with httpx.AsyncClient(
             timeout=SILENCE_SECONDS,
             mounts=DIRECT,
@@ -61,7 +68,7 @@ async def open_source(
         yield _export_or_folder(Path(location), exclude, opt_ins)
 
 
-async def _export_or_bucket(bucket: S3Folder, scratch: Path) -> ImportSource:
+async def _export_or_bucket(bucket: "S3Folder", scratch: Path) -> ImportSource:
     """Returns the export in the bucket if there is one, and otherwise the plain bucket.
 
     An export's manifest and its other bookkeeping files are downloaded to `scratch`.

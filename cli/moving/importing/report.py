@@ -8,14 +8,16 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Literal, NamedTuple, TextIO
+from typing import TYPE_CHECKING, Literal, NamedTuple, TextIO
 
 import typer
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeRemainingColumn
 
 from cli.messages import WrongUsage, escaped, printable
 from cli.moving.push.find_files import options_hint
 from common.formats import Format
+
+if TYPE_CHECKING:
+    from rich.progress import Progress
 
 HEADER = "key,id,link,error"
 # How often a line of progress is printed if the output isn't a terminal.
@@ -78,6 +80,8 @@ def progress_bar(tally: Tally) -> Iterator[None]:
     """Gives the tally a bar if the output is a terminal."""
     with ExitStack() as stack:
         if sys.stdout.isatty():
+            from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeRemainingColumn
+
             tally.bar = stack.enter_context(Progress(BarColumn(None), MofNCompleteColumn(), TimeRemainingColumn()))
             tally.bar.add_task("", total=tally.total)
         yield
