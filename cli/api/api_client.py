@@ -12,6 +12,8 @@ import re
 import ssl
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
+from pathlib import Path
 
 import httpx
 
@@ -87,12 +89,18 @@ def connect(settings: Settings, url: str, login: Login, *, retry_seconds: float 
     http = httpx.AsyncClient(
         timeout=TIMEOUT_SECONDS,
         mounts=DIRECT,
-        verify=trusting_also(settings.tls_ca_file),
+        verify=_tls_context(settings.tls_ca_file),
         # The pool needs no limit, because each command limits its own concurrent requests.
         limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
         event_hooks={"response": [_handle_503]},
     )
     return AsyncClient(url, login, http=http, max_attempts=MAX_ATTEMPTS, max_seconds=retry_seconds)
+
+
+@cache
+def _tls_context(ca_file: Path | None) -> ssl.SSLContext:
+    """Returns one context for all of a command's clients, because reading the certificate authorities is slow."""
+    return trusting_also(ca_file)
 
 
 async def _handle_503(response: httpx.Response) -> None:
