@@ -1,5 +1,6 @@
 // Does one thing to many pictures: a few at a time, with progress, Cancel, and a report of what failed.
 
+import { holdChanges } from "./held-changes.js"
 import { limited } from "./pacing.js"
 import { Report } from "./report.js"
 import { outOf } from "./words.js"
@@ -47,7 +48,7 @@ async function run(images, doing, done, action) {
       isStopped ||= !error.status || error.status >= 500
     }
   }
-  await Promise.all(images.map((image) => inTurn(() => step(image))))
+  await holdChanges(images, () => Promise.all(images.map((image) => inTurn(() => step(image)))))
   if (left.size) {
     const untried = left.size - failures.length
     const note = [failures.length && `${failures.length} failed`, untried && `${untried} not tried`].filter(Boolean).join(" · ")

@@ -4,6 +4,7 @@ import { patient, service, sleep } from "./api.js"
 import { find, make, sayError } from "./dom.js"
 import { filter, isFiltered, offerFolders, recount, showTags } from "./filter.js"
 import { explainGray } from "./gray-note.js"
+import { showHeld, showOrHold } from "./held-changes.js"
 import { URL_ALONE } from "./playground-urls.js"
 import { Row } from "./row.js"
 import { Search, comesBefore, hasWords, isSameTag, matches, matchesFile } from "./search.js"
@@ -66,6 +67,7 @@ export async function shownFilter() {
 export const readList = () => (latestRead = readFirstPage())
 
 async function readFirstPage() {
+  showHeld()
   reading?.abort()
   const { signal } = (reading = new AbortController())
   const fresh = new Search(filter(), service, signal)
@@ -84,6 +86,7 @@ async function readFirstPage() {
   } finally {
     clearTimeout(lingering)
   }
+  showHeld()
   meanwhile = null
   showList(fresh, images)
   for (const change of changes) change()
@@ -245,14 +248,20 @@ export async function receive(row, name, response) {
 }
 
 export function tell({ data }) {
-  const row = rows.get(data.image_id ?? data.id)
+  const id = data.image_id ?? data.id
   if (data.renditions) update(data)
-  else if (data.name) row?.show({ ...row.image, renditions: { ...row.image.renditions, [data.name]: data } })
+  else if (data.name) showOrHold(id, () => showRendition(rows.get(id), data))
   // Only the id is left: it is deleted.
   else if (data.id) forget(data.id)
 }
 
-export function forget(id) {
+function showRendition(row, rendition) {
+  row?.show({ ...row.image, renditions: { ...row.image.renditions, [rendition.name]: rendition } })
+}
+
+export const forget = (id) => showOrHold(id, () => forgetNow(id))
+
+function forgetNow(id) {
   found.delete(id)
   meanwhile?.push(() => forget(id))
   drop(id)
@@ -286,7 +295,9 @@ const hasLeft = ({ trashed, key }, { only, folder }) => Boolean(trashed) !== (on
 // With words in the filter, recheck.js asks the service what a change means for the list.
 const doubt = () => search && hasWords(search.filter) && list.dispatchEvent(new Event("doubted"))
 
-export function update(image) {
+export const update = (image) => showOrHold(image.id, () => updateNow(image))
+
+function updateNow(image) {
   meanwhile?.push(() => update(image))
   note(image)
   if (!search) return

@@ -6,6 +6,7 @@ import { refresh, storedImage } from "./detail-state.js"
 import { find, say } from "./dom.js"
 import { filter } from "./filter.js"
 import { folderOf, rereadFolders } from "./folders.js"
+import { holdChanges, showOrHold } from "./held-changes.js"
 import { forget, update } from "./list.js"
 import { limited } from "./pacing.js"
 import { Report } from "./report.js"
@@ -108,7 +109,8 @@ class MoveTask {
     this.#isStopped = false
     this.#failed.clear()
     if (!this.#options.isUndo) rememberUndo(this.#undo)
-    await this.#moveRest().finally(() => {
+    const images = this.#moves.map(({ image }) => image)
+    await holdChanges(images, () => this.#moveRest()).finally(() => {
       isRunning = false
     })
     rereadFolders()
@@ -222,6 +224,11 @@ class MoveTask {
 /** @param {Image} image */
 function show(image) {
   if (storedImage()?.id === image.id) refresh(image.id).catch(() => {})
+  showOrHold(image.id, () => showInList(image))
+}
+
+/** @param {Image} image */
+function showInList(image) {
   if (!matches(image, filter())) return forget(image.id)
   update(image)
   // It leaves the selection, or the next move would take it along.

@@ -4,6 +4,7 @@ import { service } from "./api.js"
 import { recheckOpened } from "./detail.js"
 import { recount } from "./filter.js"
 import { rereadFolders } from "./folders.js"
+import { showHeld } from "./held-changes.js"
 import { forget, imageOf, listedImages, shownFilter, updateFound, wasFound } from "./list.js"
 import { throttled } from "./pacing.js"
 import { Search, hasWords, matches } from "./search.js"
@@ -40,6 +41,7 @@ export async function recheckList() {
     for (let page = 0; page < MAX_PAGES && search.hasMore && (!page || found.size < before.size); page++) {
       for (const image of await search.next()) found.set(image.id, image)
     }
+    showHeld()
   } finally {
     list?.removeEventListener("gone", onGone)
   }

@@ -4,6 +4,8 @@ import { button, find, icon, make } from "./dom.js"
 
 // More lines would only slow the page down.
 const MOST_LINES = 500
+// The browser draws the window anew for each count that is shown.
+const PAUSE_MILLISECONDS = 250
 
 export class Report {
   #title = make("b")
@@ -12,6 +14,9 @@ export class Report {
   #button = button("")
   #lists = make("div", { className: "lists" })
   #end = make("span", { role: "status", className: "unseen" })
+  #pause = null
+  // The latest progress that came during the pause.
+  #unshown = null
 
   constructor(label) {
     const head = make("div", { className: "head" }, make("div", {}, this.#title, this.#note), this.#button)
@@ -20,6 +25,11 @@ export class Report {
 
   // `part` is from 0 to 1. Without `cancel`, nothing can be stopped any more.
   running(title, note, part, cancel) {
+    if (this.#pause) {
+      this.#unshown = [title, note, part, cancel]
+      return
+    }
+    this.#pause = setTimeout(() => this.#showLatest(), PAUSE_MILLISECONDS)
     this.#show(title, note, cancel, "Cancel")
     this.#bar.value = part
     this.#bar.hidden = false
@@ -33,6 +43,7 @@ export class Report {
       this.close()
       onClose?.()
     }
+    this.#endPause()
     this.#show(title, note, close, icon("close"))
     this.#button.ariaLabel = "Close"
     this.#bar.hidden = true
@@ -47,7 +58,20 @@ export class Report {
   }
 
   close() {
+    this.#endPause()
     this.element.remove()
+  }
+
+  #showLatest() {
+    const progress = this.#unshown
+    this.#endPause()
+    if (progress) this.running(...progress)
+  }
+
+  #endPause() {
+    clearTimeout(this.#pause)
+    this.#pause = null
+    this.#unshown = null
   }
 
   #show(title, note, onclick, label) {

@@ -1,0 +1,121 @@
+"""Work on many pictures redraws the page once, and not for each picture."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.actions import row, visit
+from tests.browser.library_view import retag, stored, type_folder
+
+COUNT = 12
+# The observer is called once for all that changes together.
+COUNT_REDRAWS = """() => {
+    window.redraws = {}
+    for (const id of ["pictures", "dock"]) {
+        redraws[id] = 0
+        const observer = new MutationObserver(() => redraws[id]++)
+        observer.observe(document.getElementById(id), { childList: true, subtree: true })
+    }
+}"""
+
+
+def open_folder(page, stack, count):
+    """Returns the folder's images. The page's clock stands still, so a slow machine causes no further redraws."""
+    images = [stored(stack, f"{number}.jpg", key=f"many/{number}.jpg") for number in range(count)]
+    page.clock.install()
+    visit(page, f"{stack.url}/?folder=many")
+    page.get_by_label("Select 0.jpg").check()
+    page.keyboard.press("Control+a")
+    expect(page.locator("#selected")).to_have_text(f"{count} selected")
+    page.clock.pause_at(datetime.now(UTC) + timedelta(seconds=10))
+    return images
+
+
+def move(page):
+    page.locator("#move-selected").click()
+    type_folder(page, "elsewhere")
+
+
+def trash(page):
+    page.locator("#delete-selected").click()
+
+
+def undo(page):
+    page.get_by_role("button", name="Undo").click()
+
+
+def assert_few_redraws(page, end):
+    expect(page.get_by_text(f"{COUNT} pictures {end}").first).to_be_visible()
+    redraws = page.evaluate("redraws")
+    page.evaluate("() => { redraws.pictures = redraws.dock = 0 }")
+    assert redraws["pictures"] <= 2
+    assert redraws["dock"] <= 4
+
+
+@pytest.mark.parametrize(
+    ("action", "end", "end_of_undo"),
+    [(move, "moved to elsewhere", "moved back"), (trash, "are in the trash", "are restored")],
+)
+def test_tiles_leave_and_return_together(page, stack, action, end, end_of_undo):
+    open_folder(page, stack, COUNT)
+    page.evaluate(COUNT_REDRAWS)
+
+    action(page)
+    assert_few_redraws(page, end)
+    expect(page.locator(".row")).to_have_count(0)
+    expect(page.locator("#selection")).to_be_hidden()
+
+    undo(page)
+    assert_few_redraws(page, end_of_undo)
+    expect(page.locator(".row .name")).to_have_text([f"{number}.jpg" for number in reversed(range(COUNT))])
+
+
+def test_tiles_get_their_tags_together(page, stack):
+    open_folder(page, stack, COUNT)
+    page.evaluate(COUNT_REDRAWS)
+
+    retag(page, "autumn", "Add")
+
+    assert_few_redraws(page, "tagged")
+    expect(row(page, "autumn")).to_have_count(COUNT)
+
+
+def stall(page, image):
+    """Leaves the requests about this image without a response."""
+    page.route(f"**/images/{image['id']}", lambda _: None)
+
+
+def start_and_await_one_response(page, action):
+    """Of four pictures, the page sends the last when it has dealt with another's response."""
+    sent = []
+    page.on("request", lambda request: request.method == "PATCH" and sent.append(request))
+    with page.expect_request(lambda _: len(sent) == 4):
+        action(page)
+
+
+def test_work_that_stalls_shows_what_is_done(page, stack):
+    images = open_folder(page, stack, 4)
+    for image in images[:3]:
+        stall(page, image)
+    start_and_await_one_response(page, move)
+
+    page.clock.run_for(1000)
+
+    expect(page.locator(".row .name")).to_have_text(["2.jpg", "1.jpg", "0.jpg"])
+    expect(page.locator("#selected")).to_have_text("3 selected")
+    expect(page.get_by_role("region", name="Moving")).to_contain_text("Moving 2 of 4")
+
+
+def test_a_picture_that_has_moved_can_be_selected_in_another_list(page, stack):
+    images = open_folder(page, stack, 4)
+    for image in images[:3]:
+        stall(page, image)
+    start_and_await_one_response(page, move)
+
+    page.locator("#path").get_by_role("link", name="All pictures").click()
+    expect(row(page, "elsewhere")).to_have_count(1)
+    page.get_by_label("Select 3.jpg").check()
+    page.clock.run_for(1000)
+
+    expect(page.get_by_label("Select 3.jpg")).to_be_checked()
