@@ -1,7 +1,7 @@
 // Gives pictures their new keys, a few at a time, and reports what happened. No picture ever overwrites another.
 
-import { patient } from "./api.js"
 import { numbered } from "./clashes.js"
+import { change, changeUnless } from "./conditional-changes.js"
 import { refresh, storedImage } from "./detail-state.js"
 import { find, say } from "./dom.js"
 import { filter } from "./filter.js"
@@ -185,17 +185,13 @@ class MoveTask {
   }
 
   /**
-   * Undo may come much later, so it reads the picture first.
+   * Undo may come much later, when somebody else has changed the picture.
    * @param {Move} move
    * @param {{ key: string, filename?: string }} changes
    */
   #change(move, changes) {
-    if (!this.#options.isUndo) return patient.update(move.image, changes)
-    return patient.update(move.image, (now) => {
-      const reason = whyNotMovedBack(move, now)
-      if (reason) throw Object.assign(new Error(reason), { status: 409 })
-      return changes
-    })
+    if (!this.#options.isUndo) return change(move.image, changes)
+    return changeUnless(move.image, changes, (now) => whyNotMovedBack(move, now))
   }
 
   #showEnd() {

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.actions import row, visit
-from tests.browser.library_view import retag, stored, type_folder
+from tests.browser.library_view import keys_below, retag, stored, type_folder
 
 COUNT = 12
 # The observer is called once for all that changes together.
@@ -119,3 +119,22 @@ def test_a_picture_that_has_moved_can_be_selected_in_another_list(page, stack):
     page.clock.run_for(1000)
 
     expect(page.get_by_label("Select 3.jpg")).to_be_checked()
+
+
+def test_undo_reads_only_the_pictures_that_have_changed_since_their_move(page, stack):
+    untouched, tagged, moved_on, trashed = open_folder(page, stack, 4)
+    move(page)
+    report = page.get_by_role("region", name="Moving")
+    expect(report).to_contain_text("4 pictures moved")
+    for image, change in ((tagged, {"tags": ["new"]}), (moved_on, {"key": "other.jpg"}), (trashed, {"trashed": True})):
+        stack.http.patch(image["links"]["self"], json=change, headers=stack.as_user()).raise_for_status()
+    methods = []
+    page.on("request", lambda request: request.url.endswith(untouched["id"]) and methods.append(request.method))
+
+    undo(page)
+
+    expect(report).to_contain_text("2 of 4 moved back")
+    expect(report).to_contain_text("It was moved or replaced meanwhile.")
+    expect(report).to_contain_text("It is in the trash.")
+    assert keys_below(stack, "many/") == ["0.jpg", "1.jpg"]
+    assert methods == ["PATCH"]

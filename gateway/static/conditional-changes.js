@@ -1,0 +1,52 @@
+// Changes an image, and remembers its ETag. A later change that depends on its state then needn't read it first.
+
+import { IMAGES, patient, service } from "./api.js"
+import { jsonOf, retrying } from "./client/network.js"
+
+/**
+ * @typedef {import("./client/index.js").Image} Image
+ * @typedef {{ key: string, filename?: string }} Changes
+ */
+
+/** @type {WeakMap<Image, string | null>} */
+const etags = new WeakMap()
+
+/**
+ * Returns the changed image. Like the patient client, it waits while the service is busy.
+ * @param {Image} image
+ * @param {Changes} changes
+ * @param {Record<string, string>} [headers]
+ * @returns {Promise<Image>}
+ */
+export function change(image, changes, headers) {
+  const attempt = async () => {
+    const response = await service.request(`${IMAGES}/${image.id}`, { method: "PATCH", json: changes, headers })
+    const changed = await jsonOf(response)
+    etags.set(changed, response.headers.get("ETag"))
+    return changed
+  }
+  return retrying(attempt, /** @type {any} */ ({}))
+}
+
+/**
+ * Changes an image, unless `whyNot` has a reason against that in its present state. The reason is thrown as a conflict.
+ * @param {Image} image as `change` has returned it
+ * @param {Changes} changes
+ * @param {(now: Image) => string | false} whyNot
+ * @returns {Promise<Image>}
+ */
+export async function changeUnless(image, changes, whyNot) {
+  const etag = etags.get(image)
+  if (etag && !whyNot(image)) {
+    try {
+      return await change(image, changes, { "If-Match": etag })
+    } catch (/** @type {any} */ error) {
+      if (error.status !== 412) throw error
+    }
+  }
+  return patient.update(image, (now) => {
+    const reason = whyNot(now)
+    if (reason) throw Object.assign(new Error(reason), { status: 409 })
+    return changes
+  })
+}
