@@ -24,7 +24,8 @@ import { outOf, plural } from "./words.js"
  *   The functions are called if every picture has moved, or has moved back.
  */
 
-const AT_ONCE = 3
+// A browser sends no more to one server at once.
+const AT_ONCE = 6
 const PATHS_CHANGED = "Paths have changed. Links under /i/ keep working."
 
 const report = new Report("Moving")
@@ -133,11 +134,15 @@ class MoveTask {
     const inTurn = limited(AT_ONCE)
     // When "a/b/" becomes "a/", "a/b/x" must have left before "a/b/b/x" takes its place.
     const leaving = new Map()
+    // Of the pictures that want one place, the first gets it, whichever request would be faster.
+    const arriving = new Map()
     const direction = this.#options.isUndo ? -1 : 1
     const ordered = this.#left().toSorted((a, b) => direction * (a.key.length - b.key.length))
     const steps = ordered.map((move) => {
-      const before = leaving.get(placeOf(move.image, move.key))
-      const step = inTurn(() => Promise.resolve(before).then(() => this.#step(move)))
+      const place = placeOf(move.image, move.key)
+      const before = [leaving.get(place), arriving.get(place)]
+      const step = inTurn(() => Promise.all(before).then(() => this.#step(move)))
+      if (!arriving.has(place)) arriving.set(place, step)
       leaving.set(placeOf(move.image, move.image.key), step)
       return step
     })

@@ -9,6 +9,7 @@ from tests.browser.actions import row, visit
 from tests.browser.library_view import keys_below, retag, stored, type_folder
 
 COUNT = 12
+MOVES_AT_ONCE = 6
 # The observer is called once for all that changes together.
 COUNT_REDRAWS = """() => {
     window.redraws = {}
@@ -21,14 +22,17 @@ COUNT_REDRAWS = """() => {
 
 
 def open_folder(page, stack, count):
-    """Returns the folder's images. The page's clock stands still, so a slow machine causes no further redraws."""
+    """Adds images to a folder, selects all that it has, and returns the new ones.
+
+    The page's clock then stands still, so a slow machine causes no further redraws.
+    """
     images = [stored(stack, f"{number}.jpg", key=f"many/{number}.jpg") for number in range(count)]
     page.clock.install()
     visit(page, f"{stack.url}/?folder=many")
     page.get_by_label("Select 0.jpg").check()
     page.keyboard.press("Control+a")
-    expect(page.locator("#selected")).to_have_text(f"{count} selected")
-    page.clock.pause_at(datetime.now(UTC) + timedelta(seconds=10))
+    expect(page.locator("#selected")).to_have_text(f"{len(keys_below(stack, 'many/'))} selected")
+    page.clock.pause_at(datetime.now(UTC) + timedelta(seconds=20))
     return images
 
 
@@ -86,39 +90,61 @@ def stall(page, image):
     page.route(f"**/images/{image['id']}", lambda _: None)
 
 
-def start_and_await_one_response(page, action):
-    """Of four pictures, the page sends the last when it has dealt with another's response."""
+def move_until_it_stalls(page, images):
+    """Moves the images, but only the last gets a response. Returns the requests once the page has dealt with that.
+
+    The page begins with the last image, and that response lets it send one more request.
+    """
+    for image in images[:-1]:
+        stall(page, image)
     sent = []
     page.on("request", lambda request: request.method == "PATCH" and sent.append(request))
-    with page.expect_request(lambda _: len(sent) == 4):
-        action(page)
+    with page.expect_request(lambda _: len(sent) == MOVES_AT_ONCE + 1):
+        move(page)
+    return sent
 
 
 def test_work_that_stalls_shows_what_is_done(page, stack):
-    images = open_folder(page, stack, 4)
-    for image in images[:3]:
-        stall(page, image)
-    start_and_await_one_response(page, move)
+    images = open_folder(page, stack, 9)
+    sent = move_until_it_stalls(page, images)
 
     page.clock.run_for(1000)
 
-    expect(page.locator(".row .name")).to_have_text(["2.jpg", "1.jpg", "0.jpg"])
-    expect(page.locator("#selected")).to_have_text("3 selected")
-    expect(page.get_by_role("region", name="Moving")).to_contain_text("Moving 2 of 4")
+    expect(page.locator(".row")).to_have_count(8)
+    expect(page.locator("#selected")).to_have_text("8 selected")
+    expect(page.get_by_role("region", name="Moving")).to_contain_text("Moving 2 of 9")
+    assert len(sent) == MOVES_AT_ONCE + 1
 
 
 def test_a_picture_that_has_moved_can_be_selected_in_another_list(page, stack):
-    images = open_folder(page, stack, 4)
-    for image in images[:3]:
-        stall(page, image)
-    start_and_await_one_response(page, move)
+    images = open_folder(page, stack, 9)
+    move_until_it_stalls(page, images)
 
     page.locator("#path").get_by_role("link", name="All pictures").click()
     expect(row(page, "elsewhere")).to_have_count(1)
-    page.get_by_label("Select 3.jpg").check()
+    page.get_by_label("Select 8.jpg").check()
     page.clock.run_for(1000)
 
-    expect(page.get_by_label("Select 3.jpg")).to_be_checked()
+    expect(page.get_by_label("Select 8.jpg")).to_be_checked()
+
+
+def test_of_two_pictures_with_one_name_the_first_keeps_it_even_if_it_is_slow(page, stack):
+    second, first = (stored(stack, "a.jpg", key=f"many/{folder}/a.jpg") for folder in ("x", "y"))
+    (other,) = open_folder(page, stack, 1)
+    waiting = []
+    page.route(f"**/images/{first['id']}", lambda route: waiting.append(route))
+    sent = []
+    page.on("request", lambda request: sent.append(request.url))
+    with page.expect_response(f"**/images/{other['id']}"):
+        move(page)
+    expect(page.get_by_role("region", name="Moving")).to_be_visible()
+    assert not any(url.endswith(second["id"]) for url in sent)
+
+    waiting[0].continue_()
+
+    expect(page.get_by_role("region", name="Moving")).to_contain_text("3 pictures moved")
+    keys = [stack.final(stack.as_user(), image["id"])["key"] for image in (first, second)]
+    assert keys == ["elsewhere/a.jpg", "elsewhere/a-2.jpg"]
 
 
 def test_undo_reads_only_the_pictures_that_have_changed_since_their_move(page, stack):
