@@ -67,6 +67,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     everyday.start,
     wide.wide,
     everyday.changes,
+    everyday.moves,
     service.size,
     service.simulate,
     rendering.costs,

@@ -2,6 +2,7 @@
 
 import subprocess
 import traceback
+from enum import StrEnum
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Annotated
@@ -17,6 +18,12 @@ from bench.services import NotRunning
 from tests.support.released import LAST_RELEASE
 
 NAMES = ", ".join(SCENARIOS)
+
+
+class PageAction(StrEnum):
+    MOVE = "move"
+    RENAME = "rename"
+    TRASH = "trash"
 
 
 def everyday(
@@ -94,6 +101,26 @@ def changes(
 ) -> None:
     """The CPU time of tagging, moving, trashing, restoring and deleting an image, beside that of an upload."""
     change_cost.run(out, [system] if system else [*System], rounds)
+
+
+def moves(
+    against: Annotated[
+        str, typer.Option(metavar="REF", help="the commit to compare with; by default the last release")
+    ] = LAST_RELEASE,
+    commit: Annotated[
+        str | None, typer.Option(metavar="REF", help="measure this commit in place of this checkout")
+    ] = None,
+    only: Annotated[PageAction | None, typer.Option(help="only this action, with its undo")] = None,
+    pictures: Annotated[int, typer.Option(metavar="N", min=2, help="pictures in the folder")] = 500,
+    turns: Annotated[int, typer.Option(metavar="N", min=1, help="turns for each row")] = 2,
+    out: Out = Path("bench-results"),
+) -> None:
+    """How fast the web page moves and trashes many pictures, beside another commit."""
+    # No other benchmark needs Playwright.
+    from bench import page_moves
+
+    own = _resolve(commit, "--commit") if commit else None
+    page_moves.run(out, _resolve(against, "--against"), own, [only] if only else [*PageAction], pictures, turns)
 
 
 def _resolve(ref: str, option: str) -> str:
