@@ -9,6 +9,9 @@ from common.runtime.stop_signals import handling_stop, interrupting_on_sigterm, 
 _SERVERS = {"gateway", "worker", "serve", "standalone"}
 # When these are interrupted, they remove large copies or say how to go on. That may take more than a second.
 _WITH_CLEANUP = {"backup", "transfer", "renditions", "failed", "jobs", "verify"}
+# Nearly all objects that imports create stay alive.
+# So these commands start without the garbage collector, which `cli.running.run` turns on.
+_CALLING_API = {"token", "push", "import", "export", "purge", "hide", "takedown", "accounts"}
 
 
 def start() -> None:
@@ -40,6 +43,8 @@ def _import_main() -> Callable[[], None]:
     sys.path.insert(0, str(Path(__file__).parents[1] / "client"))
     # At Python's default, searching new objects for garbage takes a tenth of a start.
     gc.set_threshold(10_000)
+    if _CALLING_API.intersection(sys.argv[1:2]):
+        gc.disable()
     from cli.main import main
 
     return main

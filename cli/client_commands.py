@@ -7,7 +7,7 @@ function, so that `--help` stays fast. A command's docstring is its help text.
 of such steps that the service stores with the image.
 """
 
-import asyncio
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 from uuid import UUID
@@ -16,15 +16,18 @@ import typer
 
 from cli.help import Commands
 from cli.messages import WrongUsage
-from cli.running import run
 
 if TYPE_CHECKING:
+    import asyncio
+
     from common.config.settings import Settings
 
 
-def _logging_only_errors(settings: "Settings") -> "Settings":
-    """Returns settings that log only errors, because these commands print their own progress."""
-    return settings.model_copy(update={"log_level": "error"})
+def _run_quietly(name: str, settings: "Settings", program: Callable[["asyncio.Event"], Awaitable[None]]) -> None:
+    """Runs a command, and logs only errors, because these commands print their own progress."""
+    from cli.running import run
+
+    run(name, settings.model_copy(update={"log_level": "error"}), program)
 
 
 def _refuse_bucket_url(out: Path) -> Path:
@@ -119,6 +122,8 @@ def token(
     """Print an access token for a user or a backend.
 
     A backend logs in with --client-id and --client-secret. An API key needs no token: send the key in its place."""
+    import asyncio
+
     from cli.api.api_client import issuer_login, token_from_issuer
     from common.config.settings import load
 
@@ -185,11 +190,7 @@ even if you have moved the folders.
     options = PushOptions(
         paths, out, renditions, again=again, tags=tags, exclude=exclude or [], opt_ins=extra_file_kinds
     )
-    run(
-        "push",
-        _logging_only_errors(settings),
-        lambda stop: run_push(settings, url, login, options, stop, as_json=as_json),
-    )
+    _run_quietly("push", settings, lambda stop: run_push(settings, url, login, options, stop, as_json=as_json))
 
 
 @app.command("import")
@@ -297,10 +298,8 @@ The old image
     max_tags_per_row = MAX_TAGS - len(import_options.tags)
     list_options = ListOptions(encoding, url_column or [], key_column, max_tags_per_row, cloudinary)
     source_context = open_source(settings, source, exclude or [], list_options, extra_file_kinds)
-    run(
-        "import",
-        _logging_only_errors(settings),
-        lambda stop: run_import(settings, url, login, source_context, import_options, out, stop),
+    _run_quietly(
+        "import", settings, lambda stop: run_import(settings, url, login, source_context, import_options, out, stop)
     )
 
 
@@ -342,11 +341,7 @@ the trash and earlier versions are left out.
     settings = load()
     login = choose_login(settings, api_key, user, password, client_id, client_secret)
     selection = Selection(owner, requested_tags(tag or []), key_prefix, rendition)
-    run(
-        "export",
-        _logging_only_errors(settings),
-        lambda stop: run_export(settings, url, login, destination, selection, stop),
-    )
+    _run_quietly("export", settings, lambda stop: run_export(settings, url, login, destination, selection, stop))
 
 
 @app.command()
@@ -373,7 +368,7 @@ def purge(
 
     settings = load()
     login = choose_login(settings, api_key, user, password, client_id, client_secret)
-    run("purge", _logging_only_errors(settings), lambda stop: run_purge(settings, url, login, pictures, stop))
+    _run_quietly("purge", settings, lambda stop: run_purge(settings, url, login, pictures, stop))
 
 
 @app.command()
@@ -411,10 +406,8 @@ def hide(
     settings = load()
     login = choose_login(settings, api_key, user, password, client_id, client_secret)
     edit = requested_edit(settings, steps, file)
-    run(
-        "hide",
-        _logging_only_errors(settings),
-        lambda stop: run_hide(settings, url, login, image_id, edit, stop, interactive=not yes),
+    _run_quietly(
+        "hide", settings, lambda stop: run_hide(settings, url, login, image_id, edit, stop, interactive=not yes)
     )
 
 
@@ -448,8 +441,4 @@ def takedown(
     settings = load()
     login = choose_login(settings, api_key, user, password, client_id, client_secret)
     target = requested_picture(picture)
-    run(
-        "takedown",
-        _logging_only_errors(settings),
-        lambda stop: run_takedown(settings, url, login, target, reason, stop),
-    )
+    _run_quietly("takedown", settings, lambda stop: run_takedown(settings, url, login, target, reason, stop))

@@ -6,13 +6,13 @@ data folder of `serve` or `standalone`, which `--data` names.
 `--help` loads this module too. To keep that fast, each function imports what it needs only when it runs.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal, TypeVar
 
 import typer
 
+from cli.optional_imports import hiding_rich
 from common.errors import Unavailable, WrongConfiguration
 
 if TYPE_CHECKING:
@@ -83,7 +83,8 @@ def default_server_folder() -> Path | None:
 
 def configure_logging(level: str, log_format: Literal["auto", "json", "text"]) -> None:
     """Sets up logging. This wrapper delays the import of the logging libraries, which `--help` doesn't need."""
-    from common.observability import log_output
+    with hiding_rich():  # The logs have plain tracebacks.
+        from common.observability import log_output
 
     log_output.configure_logging(level, log_format)
 
@@ -103,6 +104,8 @@ def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]]
 
     Raises NotMigrated if the database's schema is older than this program's.
     """
+    import asyncio
+
     from common.domain.confirmed_reads import confirmed_reads
     from common.wiring import open_ports
 

@@ -6,7 +6,6 @@ Importing the whole service takes seconds. So each command imports what it needs
 fast. A command's docstring is its help text; a backslash at a line's end only wraps the source.
 """
 
-import asyncio
 import gc
 import sys
 from enum import StrEnum
@@ -24,14 +23,13 @@ from cli.copying import command as copying
 from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for
 from cli.messages import EXPECTED_ERRORS, message_and_exit_code
+from cli.optional_imports import skip_httpx_command
 from cli.pictures import webhooks
 from cli.pictures.failed import command as failed
 from cli.pictures.jobs import command as jobs
 from cli.pictures.renditions import command as renditions
-from cli.running import run
 from cli.server import face_models
-from common.observability.tracing import propagate_w3c_alone
-from common.runtime.distribution import installed_version
+from common.observability.propagators import propagate_w3c_alone
 
 app = Commands(
     "Stores, resizes and converts pictures. To try it, run `image-processor standalone`.\n\n"
@@ -55,6 +53,8 @@ CHECK = Annotated[bool, typer.Option("--check", help="only check that the settin
 
 def _print_version(is_requested: bool) -> None:
     if is_requested:
+        from common.runtime.distribution import installed_version
+
         typer.echo(f"image-processor {installed_version()}")
         raise typer.Exit
 
@@ -71,6 +71,7 @@ def _global_options(
 def main() -> None:
     """Runs the command that the arguments name, and turns an expected error into one line and an exit code."""
     propagate_w3c_alone()  # This must run before any command imports FastAPI.
+    skip_httpx_command()
     try:
         app()
     except EXPECTED_ERRORS as error:
@@ -82,6 +83,7 @@ def main() -> None:
 @app.command()
 def gateway(check: CHECK = False) -> None:
     """Run the HTTP gateway."""
+    from cli.running import run
     from common.config.settings import load
 
     settings = load()
@@ -100,6 +102,9 @@ def worker(check: CHECK = False) -> None:
     """Run a worker, which renders pictures.
 
     Run as many workers as you need."""
+    import asyncio
+
+    from cli.running import run
     from common.config.settings import load
 
     settings = load()
@@ -158,6 +163,7 @@ def standalone(
     from cli.embedded.free_port import announce_free_port, port_of
     from cli.embedded.settings import embedded_settings
     from cli.embedded.source_options import with_sample_source, with_trial_sources
+    from cli.running import run
     from cli.server.standalone import run_standalone
     from common.config.overridden_settings import warn_of_overridden
     from common.config.settings import load_draft
@@ -271,6 +277,8 @@ uses DATA_DIR,
     it checks that server instead, with the `--source` options of its last start.
 
     Exits with 1 if a check failed."""
+    import asyncio
+
     from cli.embedded.source_options import with_named_and_recorded_sources
     from cli.server.doctor.command import run_doctor, running_embedded_folder
 

@@ -24,10 +24,11 @@ def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awai
 
     Until the program calls `mark_working`, a signal also ends the process a second later.
     """
-    from common.observability.log_output import log_loop_error  # here, because the help needs no library for logs
-
     configure_logging(settings.log_level, settings.log_format)
+    from common.observability.log_output import log_loop_error  # here, because `configure_logging` imports it faster
+
     gc.freeze()  # what the imports made stays anyway, and searching it for garbage stops everything else
+    gc.enable()  # `cli.start` turns it off for the commands that call the API
 
     async def until_signal() -> None:
         loop = asyncio.get_running_loop()

@@ -12,9 +12,9 @@ import typer
 from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, counted, printable
-from common.domain.events.webhook import DeliveryStatus, Webhook
 
 if TYPE_CHECKING:
+    from common.domain.events.webhook import Webhook
     from common.ports import Ports
 
 PAGE_SIZE = 500
@@ -110,20 +110,20 @@ def disable(webhook_id: WEBHOOK, data: DATA = None) -> None:
     typer.echo("The webhook is disabled.")
 
 
-def _describe_maker(webhook: Webhook) -> str:
+def _describe_maker(webhook: "Webhook") -> str:
     """Returns who last made, changed or enabled the webhook, as `key:NAME` or `account:ID`."""
     if webhook.key_name is not None:
         return f"key:{webhook.key_name}"
     return "unknown" if webhook.created_by is None else f"account:{webhook.created_by}"
 
 
-def _describe_state(webhook: Webhook) -> str:
+def _describe_state(webhook: "Webhook") -> str:
     if not webhook.enabled:
         return f"disabled  {webhook.disabled_reason or ''}"
     return "paused  Its API key was revoked or has expired." if webhook.paused else "enabled"
 
 
-async def _require_webhook(ports: "Ports", webhook_id: UUID) -> Webhook:
+async def _require_webhook(ports: "Ports", webhook_id: UUID) -> "Webhook":
     """Returns the webhook. Raises RequestFailed if there is none with this id."""
     webhook = await ports.webhooks.webhook(webhook_id)
     if webhook is None:
@@ -132,6 +132,8 @@ async def _require_webhook(ports: "Ports", webhook_id: UUID) -> Webhook:
 
 
 async def _undelivered_event_ids(ports: "Ports", webhook_id: UUID) -> list[UUID]:
+    from common.domain.events.webhook import DeliveryStatus
+
     event_ids: list[UUID] = []
     before: UUID | None = None
     while page := await ports.webhooks.deliveries(webhook_id, before, PAGE_SIZE):

@@ -15,7 +15,7 @@ from structlog.processors import ExceptionRenderer
 from structlog.typing import EventDict, Processor
 
 from common.observability import tracing
-from common.observability.telemetry import NAME, log
+from common.observability.logger import NAME, log
 
 # These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and
 # pictures.

@@ -17,9 +17,7 @@ from common.domain.images.image import Original, Priority
 from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.jobs.job import Job
 from common.observability import tracing
-
-NAME = "image_processor"
-log: structlog.stdlib.BoundLogger = structlog.get_logger(NAME)
+from common.observability.logger import log as log
 
 M = TypeVar("M", Counter, Gauge, Histogram)
 

@@ -35,14 +35,6 @@ NO_SPAN = nullcontext(trace.INVALID_SPAN)
 _tracer: Tracer | None = None
 
 
-def propagate_w3c_alone() -> None:
-    """Must run before FastAPI is imported.
-
-    FastAPI loads the propagators in OTEL_PROPAGATORS even without traces, and fails if one isn't installed.
-    """
-    os.environ["OTEL_PROPAGATORS"] = "tracecontext"
-
-
 @contextmanager
 def exporting(endpoint: str | None, program: str) -> Iterator[None]:
     """Sends spans to the collector at `endpoint` (OTLP over HTTP) inside the `with` block.

@@ -3,7 +3,7 @@
 import gc
 from importlib import import_module
 
-from common.observability.tracing import propagate_w3c_alone
+from common.observability.propagators import propagate_w3c_alone
 
 ADAPTERS = (
     "dev_issuer",

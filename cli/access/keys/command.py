@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.access.keys.add_api_key import check_api_key
 from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, printable, text_table
@@ -45,6 +44,7 @@ def add(
     data: DATA = None,
 ) -> None:
     """Make an API key and print it. It can't be shown again."""
+    from cli.access.keys.add_api_key import check_api_key
     from cli.access.keys.manage_keys import issue_api_key
 
     lifetime = None if expires is None else _parse_lifetime(expires)

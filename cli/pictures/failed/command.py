@@ -18,7 +18,6 @@ import typer
 from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage
-from cli.pictures.failed.format_jobs import HEADER, count_phrase, to_json, to_row
 from common.domain.images.rendition import FailureCode
 
 if TYPE_CHECKING:
@@ -75,6 +74,7 @@ def list_(
     Prints a table on a terminal, and otherwise one JSON object a line. In the JSON, `id` is the rendition's id. Use
     `image_id` to call the API."""
     from cli.pictures.failed.find_jobs import FailedFilter, find_failed
+    from cli.pictures.failed.format_jobs import HEADER, count_phrase, to_json, to_row
 
     criteria = FailedFilter(codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
     is_table = sys.stdout.isatty() and not as_json
@@ -104,6 +104,7 @@ def show(
 
     It works for any status, and prints JSON with the errors and attempts. `delay.until` is the next attempt's time."""
     from cli.pictures.failed.find_jobs import find_jobs
+    from cli.pictures.failed.format_jobs import to_json
 
     jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id), only_reads=True)
     if not jobs:
@@ -163,6 +164,8 @@ so you can repeat the
 
 def _retry_summary(jobs: list[_JobToRetry]) -> str:
     """Returns a line such as `3 failed images to retry (3 corrupt-image).`"""
+    from cli.pictures.failed.format_jobs import count_phrase
+
     amount = count_phrase([job.image_id for job in jobs], "failed ")
     if not jobs:
         return f"{amount} to retry."
@@ -173,6 +176,7 @@ def _retry_summary(jobs: list[_JobToRetry]) -> str:
 
 def _queue_again(settings: "Settings", job_ids: list[UUID]) -> None:
     """Queues the jobs again, and prints how many were queued."""
+    from cli.pictures.failed.format_jobs import count_phrase
     from common.usecases.retry_jobs import retry_jobs
 
     retried_image_ids: list[UUID] = []

@@ -79,7 +79,7 @@ def test_a_wrong_value_is_one_line_that_names_the_variable_and_exit_2(
     monkeypatch.setenv(variable, value)
     monkeypatch.setattr("sys.argv", ["image-processor", "worker"])
     # A value that is accepted by mistake fails the test instead of starting a real worker.
-    monkeypatch.setattr("cli.main.run", lambda *_: pytest.fail(f"the worker starts with {variable}={value}"))
+    monkeypatch.setattr("cli.running.run", lambda *_: pytest.fail(f"the worker starts with {variable}={value}"))
 
     with pytest.raises(SystemExit) as exit_:
         main()
