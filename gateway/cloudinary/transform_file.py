@@ -19,6 +19,7 @@ from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Lane
 from common.domain.processings.processing import Processing
 from common.domain.processings.reduced_decoding import possible_reduction
+from common.domain.processings.shape import Shape
 from common.domain.processings.size_limits import check_full_size, check_size, is_large_jpeg
 from common.domain.sources.cloudinary import PREFIX
 from common.domain.visibility.viewers import Switch
@@ -134,7 +135,9 @@ class Transformer:
         rules = self._policy.renditions
         request = self._parse_path(self._pictures.url_path(image, public_id), public_id)
         if not request.options.is_file:
-            expected_bytes_of(image, possible_processing(request, Original.of_file(image), image.shape, rules), rules)
+            expected_bytes_of(
+                image, possible_processing(request, Original.of_file(image), Shape.of(image), rules), rules
+            )
 
     def plan_variant(self, image: Upload, public_id: str, eager: str) -> EagerVariant:
         """Describes the variant of an eager transformation, without making it.
@@ -148,7 +151,7 @@ class Transformer:
         original = Original.of_file(image)
         path = self._pictures.url_path(image, public_id, transformation, extension)
         request = self._parse_path(path, public_id)
-        processing = possible_processing(request, original, image.shape, self._policy.renditions)
+        processing = possible_processing(request, original, Shape.of(image), self._policy.renditions)
         size = check_size(processing, original.kind, original.size, original.frames, self._policy.renditions.limits)
         return EagerVariant(transformation=eager, path=path, kind=processing.output_format(original.kind), size=size)
 

@@ -8,7 +8,7 @@ from functools import lru_cache, partial
 from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.images.image import Original, Priority, Shape, Upload
+from common.domain.images.image import Original, Priority, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.images.room import RoomRequest, make_room, pictures_to_free
 from common.domain.jobs.job import Job, new_job
@@ -16,6 +16,7 @@ from common.domain.processings.cost import MarkSizes, check_cost, result_bytes
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
 from common.domain.processings.largest_still import largest_still
 from common.domain.processings.processing import Processing, parse
+from common.domain.processings.shape import Shape
 from common.domain.processings.size_limits import check_size
 from common.domain.steps import Watermark
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, TooManyRenditions
@@ -124,7 +125,7 @@ def largest_within_limits(steps: Processing, shape: Shape, policy: RenditionPoli
 
 def shrink_unless_exact(steps: Processing, upload: Original, policy: RenditionPolicy) -> Processing:
     """Does what `largest_within_limits` does, but leaves steps alone that name an exact size."""
-    return steps if names_exact_size(steps) else largest_within_limits(steps, upload.shape, policy)
+    return steps if names_exact_size(steps) else largest_within_limits(steps, Shape.of(upload), policy)
 
 
 def expected_bytes_of(

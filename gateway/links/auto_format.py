@@ -6,10 +6,11 @@ from functools import lru_cache
 from common.dialects import Original
 from common.dialects.svg_output import CLEANED, only_scales
 from common.domain.delivery.accept_header import best_match, media_ranges, ranked_types
-from common.domain.images.image import Shape, Upload
+from common.domain.images.image import Upload
 from common.domain.processings.largest_animation import names_exact_size
 from common.domain.processings.processing import Processing
 from common.domain.processings.quality import same_look
+from common.domain.processings.shape import Shape
 from common.errors import InvalidProcessing
 from common.formats import Format
 from common.formats.photo_detection import HEAD_BYTES, is_opaque_and_lossy
@@ -99,7 +100,7 @@ def link_choices(
         and only_scales(steps, Original.of_file(upload))
     ):
         return (CLEANED,)
-    return choices(steps, upload.shape, accept, policy, may_shrink=not names_exact_size(steps))
+    return choices(steps, Shape.of(upload), accept, policy, may_shrink=not names_exact_size(steps))
 
 
 async def is_photo(ports: Ports, upload: Upload) -> bool:

@@ -12,8 +12,9 @@ from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
-from common.domain.images.image import Shape, Upload
+from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing
+from common.domain.processings.shape import Shape
 from common.domain.sources.optimizations import Optimizations
 from common.domain.steps import Crop, Flip, Mirror, Resize, Rotate, Trim
 from common.domain.visibility.viewers import Viewed
@@ -53,7 +54,7 @@ async def choose_processing(
 
     original = Original.of(upload, orientation)
     chosen = []
-    for candidate in _candidates(request.for_any_file, original, upload.shape, marks, accept, policy):
+    for candidate in _candidates(request.for_any_file, original, Shape.of(upload), marks, accept, policy):
         processing = candidate if isinstance(candidate, Processing) else await _resolve_choice(candidate, facts, upload)
         if request.options.lossless_webp:
             processing = _lossless_if_webp(processing, upload, policy)
@@ -122,7 +123,7 @@ def _lossless_if_webp(processing: Processing, upload: Viewed, policy: RenditionP
     if processing.output_format(Format(upload.content_type)) is not Format.WEBP:
         return processing
     lossless = replace(processing, lossless=True, quality=None)
-    return lossless if is_possible(lossless, upload.shape, Format.WEBP, policy) else processing
+    return lossless if is_possible(lossless, Shape.of(upload), Format.WEBP, policy) else processing
 
 
 @lru_cache(maxsize=512)

@@ -15,7 +15,6 @@ from common.domain.images.key_state import UNKEYED, Awaits, Holds, InTrash, KeyS
 from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
-from common.formats import Format, Size
 
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
@@ -34,18 +33,6 @@ class RawObject(NamedTuple):
     key: str
     size_bytes: int
     sha256: str
-
-
-class Shape(NamedTuple):
-    """All that the limits of a render depend on. Many files have the same.
-
-    `animation_bytes`: the size of an animation's file, and 0 for a still picture.
-    """
-
-    kind: Format
-    size: Size
-    frames: int
-    animation_bytes: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,11 +104,6 @@ class Original:
     @property
     def is_copy(self) -> bool:
         return self.copy is not None
-
-    @property
-    def shape(self) -> Shape:
-        animation_bytes = self.size_bytes if self.frames > 1 else 0
-        return Shape(Format(self.content_type), (self.width, self.height), self.frames, animation_bytes)
 
     @property
     def raw_key(self) -> str:
