@@ -69,6 +69,23 @@ async def test_a_placeholder_is_lent_once_and_gives_way_only_to_that_of_a_whole_
     assert (await images.upload(copy.id)).kept_placeholder == ("#000003", "abcd")
 
 
+async def test_in_one_batch_each_copy_gets_its_own_placeholder(images):
+    copies = [copy_at(key) for key in "abc"]
+    await asyncio.gather(*map(images.add_source_copy, copies))
+    colors = {copy.id: f"#00000{number}" for number, copy in enumerate(copies)}
+    cropped = copies[1].id
+
+    def pictures(*, has_crop):
+        return {
+            image_id: (not has_crop or image_id != cropped, replace(RESULT, color=color, thumbhash="abcd"))
+            for image_id, color in colors.items()
+        }
+
+    lent = await images.lend_placeholders(pictures(has_crop=True))
+    assert {each.id: each.kept_placeholder[0] for each in lent} == colors
+    assert [each.id for each in await images.lend_placeholders(pictures(has_crop=False))] == [cropped]
+
+
 async def test_of_concurrent_copies_each_free_key_gets_one(images):
     upload = await add(images, "b")
     copies = [copy_at(key) for key in (KEY, "one", "two", "one", "two")]

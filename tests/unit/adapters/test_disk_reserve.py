@@ -7,7 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from cli.embedded.settings import folder_settings
-from common.adapters.disk_reserve import RESERVE_BYTES, RESULTS_BYTES, ReservingBlobStore
+from common.adapters import disk_reserve
+from common.adapters.disk_reserve import AMPLE_BYTES, RESERVE_BYTES, RESULTS_BYTES, ReservingBlobStore
 from common.adapters.files.store import FileBlobStore
 from common.errors import Full
 from common.ports.blob_store import Bucket
@@ -58,6 +59,25 @@ async def test_write_stops_before_it_takes_the_reserve(disk, tmp_path, kind):
     disk.free += 1
     await write(store, tmp_path / "file")
     assert [path.read_bytes() for path in tmp_path.rglob("new")] == [FILE]
+
+
+async def test_ample_room_is_measured_again_after_a_second_or_after_it_was_used(disk, tmp_path, monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr(disk_reserve, "time", clock)
+    used, rested = store_in(tmp_path), store_in(tmp_path)
+    disk.free = FOR_UPLOADS + AMPLE_BYTES + 2 * len(FILE)
+    used.check_free_space()
+    rested.check_free_space()
+
+    disk.free = 0
+    await used.put(Bucket.RAW, "first", FILE, "")
+    with pytest.raises(Full):
+        await used.put(Bucket.RAW, "second", FILE, "")
+
+    rested.check_free_space()
+    clock.monotonic = lambda: 1
+    with pytest.raises(Full):
+        rested.check_free_space()
 
 
 async def test_concurrent_uploads_share_the_room(disk, tmp_path):

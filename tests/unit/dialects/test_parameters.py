@@ -38,14 +38,14 @@ def proxied(address):
     ],
 )
 def test_unsigned_allows_a_step_within_the_sizes(url, name, expected):
-    assert steps(url, unsigned={name}) == expected
+    assert steps(url, unsigned=frozenset({name})) == expected
     with pytest.raises(InvalidLink, match="needs a signature"):
-        parsed(url, unsigned={"pixelate"})
+        parsed(url, unsigned=frozenset({"pixelate"}))
 
 
 def test_further_step_may_come_once():
     with pytest.raises(InvalidLink, match="blur more than once"):
-        parsed("/thumbor/unsafe/filters:blur(2):blur(3)/localhost/p/a.png", unsigned={"blur"})
+        parsed("/thumbor/unsafe/filters:blur(2):blur(3)/localhost/p/a.png", unsigned=frozenset({"blur"}))
 
 
 @pytest.mark.slow

@@ -16,8 +16,9 @@ from structlog.testing import capture_logs
 
 from common.domain.accounts.principal import Principal
 from common.errors import RateLimited
+from gateway.images import new_files
 from gateway.images.delete_image import delete_image
-from gateway.sources import fetch_copy, find_image
+from gateway.sources import find_image
 from tests.support.gateway import ALICE, slug
 from tests.support.polling import eventually
 from tests.support.sources import (
@@ -334,7 +335,7 @@ async def test_a_picture_that_goes_again_and_again_during_a_request_is_not_said_
             await delete_image(world.ports, Principal(subject="alice"), UUID(request.large_key.partition("/")[0]))
             return await call(request)
 
-        with patch.object(world.ports.renders, "call", purged_first), patch.object(fetch_copy, "SMALL_BYTES", 0):
+        with patch.object(world.ports.renders, "call", purged_first), patch.object(new_files, "MAX_FILES", 0):
             assert (await world.http.get(f"{CAT}?w=32")).status_code == 503
         assert await shown(world) == made(OLD, "resize:32|quality:80")
 

@@ -23,8 +23,9 @@ from common.domain.sources.variant import TRAILER_BYTES, Variant
 from common.errors import PictureRefused, RateLimited, RenderInterrupted
 from common.formats import Format, Limits
 from common.ports.blob_store import Bucket
+from gateway.images import new_files
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from gateway.sources import fetch_copy, recent_failures
+from gateway.sources import recent_failures
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, slug, unavailable
 from tests.support.pictures import photo, saved
@@ -297,12 +298,22 @@ async def test_first_render_gets_the_bytes_that_were_read(tmp_path):
         assert [call.original == OLD for call in world.calls] == [True, False]
 
 
+@pytest.mark.parametrize(("room_bytes", "is_passed"), [(2 * len(LARGE), True), (len(LARGE), False)])
+async def test_first_render_gets_a_larger_file_too_while_there_is_room_for_it(tmp_path, room_bytes, is_passed):
+    async with watched(origin=str(tmp_path)) as world:
+        world.origin.files["cat.jpg"] = OLD + LARGE
+        with patch.object(new_files, "MAX_BYTES", room_bytes):
+            assert await shown(world) == made(OLD + LARGE, "resize:32|quality:80")
+
+        assert [call.original == OLD + LARGE for call in world.calls] == [is_passed]
+
+
 async def test_picture_of_a_file_that_keeps_changing_in_its_folder_is_not_said_to_be_missing(tmp_path):
     async with watched(origin=str(tmp_path)) as world:
         world.origin.files["dog.jpg"], in_place = NEW, world.origin.in_place
         with (
             patch.object(world.origin, "in_place", lambda _: in_place("dog.jpg")),
-            patch.object(fetch_copy, "SMALL_BYTES", 0),
+            patch.object(new_files, "MAX_FILES", 0),
         ):
             assert await status(world) == 503
         assert await shown(world) == MADE
