@@ -10,9 +10,10 @@ The steps that the URL's dialect has made pass through three stages:
 """
 
 from dataclasses import dataclass, replace
+from functools import cached_property, lru_cache
 from itertools import zip_longest
 
-from common.dialects import Original, UrlOptions
+from common.dialects import CACHED_OPTIONS, Original, UrlOptions
 from common.dialects.lighter_output import lighter_canonical
 from common.dialects.protections import all_protections, covers_of
 from common.dialects.stamps import check_gradients, with_lasting_mark, with_protective_texts, with_protective_watermarks
@@ -33,7 +34,7 @@ from common.errors import InvalidParameter
 from common.formats import Format
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, eq=False)
 class ParsedRequest:
     """A URL's request for a picture, which the picture's source allows.
 
@@ -91,11 +92,10 @@ class ParsedRequest:
         options = replace(self.options, look=None, optimizations=Optimizations.NONE, lossless_webp=False)
         return replace(self, options=options)
 
-    @property
+    @cached_property
     def for_any_file(self) -> "ParsedRequest":
-        """The request without its file. It has the same `processing`, and is equal for URLs with the same options."""
-        no_file = SourcePath(self.source, "")
-        return ParsedRequest(no_file, self.options, self.is_signed, mark_paths=self.mark_paths, lifts=self.lifts)
+        """The request without its file. It has the same `processing`, and URLs with equal options share it."""
+        return _without_file(self.source, self.options, self.mark_paths, self.lifts, is_signed=self.is_signed)
 
     def processing(self, original: Original, mark_images: tuple[Upload, ...] = ()) -> Processing:
         """Returns the canonical processing for this picture. `mark_images` are the images at `mark_paths`.
@@ -223,6 +223,18 @@ class ParsedRequest:
             # The source's default `steps` may draw a logo beside their `redact:faces`, which isn't meant for that logo.
             return any(cover.switch is Switch.FACES for cover in covers)
         return any(cover.step.hides is Hidden.FACES for cover in covers)
+
+
+@lru_cache(maxsize=CACHED_OPTIONS)
+def _without_file(
+    source: Source,
+    options: UrlOptions,
+    mark_paths: tuple[SourcePath, ...],
+    lifts: frozenset[Switch],
+    *,
+    is_signed: bool,
+) -> ParsedRequest:
+    return ParsedRequest(SourcePath(source, ""), options, is_signed, mark_paths=mark_paths, lifts=lifts)
 
 
 def _check_workers_can_parse(processing: Processing) -> None:

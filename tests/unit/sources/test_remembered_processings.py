@@ -22,7 +22,7 @@ SOURCES = {
 
 
 @pytest.mark.parametrize("url", URLS)
-def test_requests_for_other_files_are_equal_without_their_files(url):
+def test_requests_for_other_files_are_the_same_without_their_files(url):
     parser = load(sources=SOURCES).url_parser
     cat, dog, wider = (
         parser.parse(*url.format(file=file, width=width).partition("?")[::2])
@@ -30,8 +30,7 @@ def test_requests_for_other_files_are_equal_without_their_files(url):
     )
 
     assert (cat.path[:3], dog.path[:3]) == ("cat", "dog")
-    assert cat != dog
-    assert cat.for_any_file == dog.for_any_file != wider.for_any_file
+    assert cat.for_any_file is dog.for_any_file is not wider.for_any_file
     assert wider.for_any_file.processing(Original(Format.PNG, (80, 60))).size_after((80, 60)) == (40, 30)
 
 
