@@ -9,7 +9,7 @@ from tests.support.virtual_time import in_virtual_time
 def fill(work, account):
     while work.has_room_for(account):
         work.working.add(account, 1)
-    return work.working.of.get(account, 0)
+    return work.working.of[account]
 
 
 @in_virtual_time
