@@ -1,4 +1,4 @@
-"""The files of sources' new copies, which a gateway has in memory while it stores them or renders their first pictures."""
+"""The files of sources' new copies, which a gateway has in memory while it stores or first renders them."""
 
 import asyncio
 from dataclasses import dataclass
