@@ -10,7 +10,7 @@ _SERVERS = {"gateway", "worker", "serve", "standalone"}
 # When these are interrupted, they remove large copies or say how to go on. That may take more than a second.
 _WITH_CLEANUP = {"backup", "transfer", "renditions", "failed", "jobs", "verify"}
 # Nearly all objects that imports create stay alive.
-# So these commands start without the garbage collector, which `cli.running.run` turns on.
+# So these commands start without the garbage collector, which `cli.running.run` turns on for longer work.
 _CALLING_API = {"token", "push", "import", "export", "purge", "hide", "takedown", "accounts"}
 
 

@@ -2,8 +2,8 @@
 // Each tile that leaves or comes shifts all others, and brings another into the window, whose picture is then fetched and drawn.
 // For one picture after another, that takes far longer than the service's work.
 
-// If the work stalls for this long, as at the rate limit, the list shows what is done.
-const STALL_MILLISECONDS = 1000
+// No change is held for longer, because the next action takes the pictures that are shown and selected.
+const HOLD_MILLISECONDS = 1000
 
 /**
  * For each work that runs, the ids of its pictures.
@@ -14,7 +14,7 @@ const works = new Set()
 const held = []
 let isShowing = false
 /** @type {ReturnType<typeof setTimeout> | undefined} */
-let stallTimer
+let timer
 
 /**
  * Runs the work. The changes of these images are shown before it returns.
@@ -40,14 +40,13 @@ export async function holdChanges(images, work) {
 export function showOrHold(id, change) {
   const isWorkedOn = [...works].some((ids) => ids.has(id))
   if (isShowing || !isWorkedOn) return change()
+  if (!held.length) timer = setTimeout(showHeld, HOLD_MILLISECONDS)
   held.push(change)
-  clearTimeout(stallTimer)
-  stallTimer = setTimeout(showHeld, STALL_MILLISECONDS)
 }
 
 // Call this before the list is exchanged or compared with the service's.
 export function showHeld() {
-  clearTimeout(stallTimer)
+  clearTimeout(timer)
   isShowing = true
   try {
     for (const change of held.splice(0)) change()

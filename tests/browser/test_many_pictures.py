@@ -116,6 +116,23 @@ def test_work_that_stalls_shows_what_is_done(page, stack):
     assert len(sent) == MOVES_AT_ONCE + 1
 
 
+def test_work_that_goes_on_steadily_shows_what_is_done_each_second(page, stack):
+    images = open_folder(page, stack, 9)
+    waiting = []
+    for image in images[:-1]:
+        page.route(f"**/images/{image['id']}", lambda route: waiting.append(route))
+    with page.expect_request(f"**/images/{images[-1 - MOVES_AT_ONCE]['id']}"):
+        move(page)
+    page.clock.run_for(600)
+    with page.expect_request(f"**/images/{images[-2 - MOVES_AT_ONCE]['id']}"):
+        waiting[0].continue_()
+
+    page.clock.run_for(400)
+
+    expect(page.locator(".row")).to_have_count(7)
+    expect(page.locator("#selected")).to_have_text("7 selected")
+
+
 def test_a_picture_that_has_moved_can_be_selected_in_another_list(page, stack):
     images = open_folder(page, stack, 9)
     move_until_it_stalls(page, images)
