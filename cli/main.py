@@ -46,6 +46,7 @@ app.command()(audit.audit)
 app.add_typer(face_models.app, name="models")
 app.add_typer(renditions.app, name="renditions")
 app.command()(renditions.verify)
+app.command()(renditions.read_embedded)
 app.add_typer(webhooks.app, name="webhooks")
 
 CHECK = Annotated[bool, typer.Option("--check", help="only check that the settings allow a start; needs no service")]

@@ -5,6 +5,7 @@ Names and types are part of the contract.
 
 from collections.abc import Callable
 from datetime import datetime
+from operator import not_
 from typing import Annotated, Any, NamedTuple, Self
 from uuid import UUID
 
@@ -101,6 +102,20 @@ it changes
     thumbhash: str
 
 
+class EmbeddedResource(BaseModel):
+    """What the file says about itself in XMP, IPTC or Exif. It has only the members that the file has."""
+
+    title: str = Field("", exclude_if=not_)
+    caption: str = Field("", exclude_if=not_)
+    keywords: list[str] = Field([], exclude_if=not_)
+    creator: str = Field("", exclude_if=not_, description="several names have `; ` between them")
+    credit: str = Field("", exclude_if=not_)
+    copyright: str = Field("", exclude_if=not_)
+    taken_at: str = Field(
+        "", exclude_if=not_, description="the camera's local time in ISO 8601; the offset or the time may be missing"
+    )
+
+
 class Links(RenditionLinks):
     status: str
     content: str
@@ -143,6 +158,7 @@ the first
     priority: Priority
     tags: list[str]
     metadata: dict[str, Any]
+    embedded: EmbeddedResource | None = Field(description="null until the file was read")
     key: str | None
     former_key: str | None = Field(description="the key that it has lost to a replacement")
     replaces: UUID | None = Field(description="the image that had the key when this one was accepted with `replace`")

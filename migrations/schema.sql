@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0070, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0071, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -254,6 +254,9 @@ CREATE TABLE images (
     use_score integer,
     public_from timestamp with time zone,
     public_until timestamp with time zone,
+    embedded text,
+    taken_at text COLLATE "C",
+    read_due_at timestamp with time zone,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_size CHECK (size_bytes > 0 AND width > 0 AND height > 0)
@@ -269,13 +272,19 @@ CREATE INDEX images_other_key ON images USING btree (owner, COALESCE(trashed_key
 
 CREATE INDEX images_owner ON images USING btree (owner, id);
 
+CREATE INDEX images_owner_taken ON images USING btree (owner, taken_at, id) WHERE taken_at IS NOT NULL AND NOT deleted;
+
 CREATE INDEX images_public_from ON images USING btree (id, public_from, owner) WHERE public_from IS NOT NULL AND trashed_at IS NULL AND NOT deleted;
 
 CREATE INDEX images_public_until ON images USING btree (id, public_until, owner) WHERE public_until IS NOT NULL AND trashed_at IS NULL AND NOT deleted;
 
+CREATE INDEX images_read_due ON images USING btree (read_due_at) WHERE read_due_at IS NOT NULL AND NOT deleted;
+
 CREATE INDEX images_replacing ON images USING btree (id) WHERE wanted_key IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_sha256 ON images USING btree (sha256, owner, id);
+
+CREATE INDEX images_taken ON images USING btree (taken_at, id) WHERE taken_at IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_trashed ON images USING btree (trashed_at) WHERE trashed_at IS NOT NULL AND NOT deleted;
 
@@ -780,7 +789,7 @@ AS $function$ BEGIN
     U&'\00d8\0141\0110\0126\2018\2019\02bc\2032', 'OLDH' || repeat('''', 4))
     || ' ' || replace(upper(normalize(lower(filename COLLATE "und-x-icu"))), U&'I\0307', 'I') END, NULL
     FROM (SELECT NEW.id AS id, NEW.owner AS owner, NEW.filename AS filename,
-    (NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, '')) COLLATE "C" AS given
+    (NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, '') || coalesce(' ' || nullif(NEW.embedded, ''), '')) COLLATE "C" AS given
      WHERE NOT NEW.deleted  OFFSET 0) AS texts ON CONFLICT DO NOTHING; RETURN NULL; END $function$;
 
 CREATE OR REPLACE FUNCTION public.images_texts_changed()
@@ -798,7 +807,7 @@ AS $function$ BEGIN DELETE FROM image_texts WHERE image_id = OLD.id;
     U&'\00d8\0141\0110\0126\2018\2019\02bc\2032', 'OLDH' || repeat('''', 4))
     || ' ' || replace(upper(normalize(lower(filename COLLATE "und-x-icu"))), U&'I\0307', 'I') END, NULL
     FROM (SELECT NEW.id AS id, NEW.owner AS owner, NEW.filename AS filename,
-    (NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, '')) COLLATE "C" AS given
+    (NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, '') || coalesce(' ' || nullif(NEW.embedded, ''), '')) COLLATE "C" AS given
      WHERE NOT NEW.deleted  OFFSET 0) AS texts ON CONFLICT DO NOTHING; RETURN NULL; END $function$;
 
 CREATE OR REPLACE FUNCTION public.images_texts_removed()
@@ -906,7 +915,7 @@ CREATE TRIGGER images_tags_removed AFTER DELETE ON images FOR EACH ROW WHEN (old
 
 CREATE TRIGGER images_texts_added AFTER INSERT ON images FOR EACH ROW WHEN (NOT new.deleted) EXECUTE FUNCTION images_texts_added();
 
-CREATE TRIGGER images_texts_changed AFTER UPDATE OF owner, filename, key, trashed_key, tags, metadata_json, deleted ON images FOR EACH ROW WHEN (old.owner IS DISTINCT FROM new.owner OR old.filename IS DISTINCT FROM new.filename OR old.key IS DISTINCT FROM new.key OR old.trashed_key IS DISTINCT FROM new.trashed_key OR old.tags IS DISTINCT FROM new.tags OR old.metadata_json IS DISTINCT FROM new.metadata_json OR old.deleted IS DISTINCT FROM new.deleted) EXECUTE FUNCTION images_texts_changed();
+CREATE TRIGGER images_texts_changed AFTER UPDATE OF owner, filename, key, trashed_key, tags, metadata_json, deleted, embedded ON images FOR EACH ROW WHEN (old.owner IS DISTINCT FROM new.owner OR old.filename IS DISTINCT FROM new.filename OR old.key IS DISTINCT FROM new.key OR old.trashed_key IS DISTINCT FROM new.trashed_key OR old.tags IS DISTINCT FROM new.tags OR old.metadata_json IS DISTINCT FROM new.metadata_json OR old.deleted IS DISTINCT FROM new.deleted OR COALESCE(old.embedded, ''::text) <> COALESCE(new.embedded, ''::text)) EXECUTE FUNCTION images_texts_changed();
 
 CREATE TRIGGER images_texts_removed AFTER DELETE ON images FOR EACH ROW WHEN (NOT old.deleted) EXECUTE FUNCTION images_texts_removed();
 

@@ -44,6 +44,7 @@ from worker.upkeep.do_chores import UpkeepPolicy, do_chores, sweep_if_due
 from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.find_stranded_jobs import find_stranded_jobs
 from worker.upkeep.measure_backlog import measure
+from worker.upkeep.read_embedded import EmbeddedReader
 from worker.upkeep.send_reports import Reporter
 from worker.upkeep.watch_due_work import DueWatcher
 from worker.watch_fitness import FitnessWatcher
@@ -183,12 +184,17 @@ class _Worker:
             tasks.create_task(self._whenever(DueWork.ERASURES, partial(erase_accounts, ports, stop)))
             tasks.create_task(deliveries.run(self._due.wakeups(DueWork.DELIVERIES), stop))
 
+            # Files that no job reads.
+            reader = EmbeddedReader(ports, self._renderer, self._held.renders)
+            reading = tasks.create_task(self._whenever(DueWork.FILES, reader.read_due_files))
+
             # The poll starts last, so that the other loops already wait for its first result.
             tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, self._due.poll))
 
             await stop.wait()
             self._due.stop()
             refilling.cancel()
+            reading.cancel()
 
     async def _run_jobs(self, outage: BrokerOutage) -> None:
         """Consumes messages and runs their jobs until the stop."""

@@ -9,6 +9,7 @@ from typing import BinaryIO, overload
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import MEASURED, SNIFFED_BYTES, Format, Limits, sniff
 from common.formats.header import Content, FileBytes, Header
+from common.formats.metadata_blocks import has_metadata
 from common.formats.sent_as_text import conversion_refusal, is_converted
 from common.formats.unsupported import NAMED_BY, is_raw, refusal_of
 
@@ -106,9 +107,14 @@ def inspect(source: bytes | Path, limits: Limits) -> Header:
     if not (len(source) if isinstance(source, bytes) else source.stat().st_size):
         raise UnsupportedMedia("The file is empty. Send the whole picture.")
     if isinstance(source, bytes):
-        return _summary(read_header(source, limits))
+        return _inspect(source, limits)
     with source.open("rb") as file:
-        return _summary(read_header(FileWindow(file), limits))
+        return _inspect(FileWindow(file), limits)
+
+
+def _inspect(content: Content, limits: Limits) -> Header:
+    header = read_header(content, limits)
+    return _summary(header, FileBytes(header.kind, content, limits))
 
 
 def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
@@ -119,10 +125,11 @@ def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
     kind = sniff(content[:NAMED_BY])
     if kind is None or kind not in READERS:
         return None
+    if kind is Format.JPEG:
+        content = content[:QUICK_JPEG_BYTES]
     try:
-        return _summary(
-            READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits))
-        )
+        header = READERS[kind](_QuickBytes(kind, content, limits))
+        return _summary(header, _QuickBytes(header.kind, content, limits))
     except (_OutOfStepsError, UnsupportedMedia):
         return None
     except TooLarge:
@@ -144,8 +151,13 @@ class _QuickBytes(FileBytes):
             raise _OutOfStepsError
 
 
-def _summary(found: Header) -> Header:
+def _summary(found: Header, file: FileBytes) -> Header:
     """Leaves out what decoders need, which can take megabytes while the upload waits."""
     return Header(
-        kind=found.kind, size=found.size, orientation=found.orientation, frames=found.frames, loops=found.loops
+        kind=found.kind,
+        size=found.size,
+        orientation=found.orientation,
+        frames=found.frames,
+        loops=found.loops,
+        has_metadata=has_metadata(file),
     )

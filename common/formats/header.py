@@ -6,7 +6,7 @@ or so. What takes longer counts as several steps.
 """
 
 import struct
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, Protocol, overload
 
@@ -32,7 +32,7 @@ class Header:
     """What a file says about its picture, read without decoding pixels.
 
     `size` is the picture's as it is stored, before EXIF's `orientation` is applied. `loops` says how often an animation
-    is shown; 0 means for ever.
+    is shown; 0 means for ever. `has_metadata`: it has XMP, IPTC or EXIF. Only `inspect` looks for that.
     """
 
     kind: Format
@@ -40,6 +40,7 @@ class Header:
     orientation: int = 1
     frames: int = 1
     loops: int = 0
+    has_metadata: bool = field(default=False, compare=False)
 
     @property
     def upright_size(self) -> Size:

@@ -15,6 +15,7 @@ from common.ports.blob_store import BlobStore
 from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
 from common.ports.catalog import Catalog
 from common.ports.dispatch_store import DispatchStore
+from common.ports.embedded_store import EmbeddedStore
 from common.ports.event_log import EventLog
 from common.ports.hidden_file_store import HiddenFileStore
 from common.ports.image_key_store import ImageKeyStore
@@ -55,6 +56,7 @@ class Stores:
     images: ImageStore
     renditions: RenditionStore
     remakes: RemakeStore
+    embedded: EmbeddedStore
     variants: VariantStore
     keys: ImageKeyStore
     hidden_files: HiddenFileStore

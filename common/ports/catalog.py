@@ -5,7 +5,7 @@ It only reads.
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import date, datetime
 from typing import Protocol
 from uuid import UUID
 
@@ -43,21 +43,28 @@ class ListFilter:
     key_prefix: str | None = None  # what each key begins with, not empty
     sha256: str | None = None  # of the original, in lower case
     any_of: AnyOf | None = None  # only outside the trash
-    # From `checked_words`. Each is a part of the file name, the key, a tag or the metadata's text `alt`, both as
-    # `searched_form`.
+    # From `checked_words`. Each is a part of the file name, the key, a tag, the metadata's text `alt` or an embedded
+    # text, both as `searched_form`.
     words: Sequence[str] = ()
     trashed: bool = False  # only images in the trash, whose `trashed_key` counts as their key; otherwise none of these
     earlier: bool = True  # without it, images that have a `former_key` and no key are left out
     only_earlier: bool = False  # only those images
     # Whether an image is outside the trash, and within its window now. A cursor is tied to a filter's `repr`, so this
-    # field stays out of that, and gateways of different releases take each other's cursors.
+    # field and the next three stay out of that, and gateways of different releases take each other's cursors.
     public: bool | None = field(default=None, repr=False)
+    taken_from: date | None = field(default=None, repr=False)  # both days count, and undated images are left out
+    taken_until: date | None = field(default=None, repr=False)
+    by_taken: bool = field(default=False, repr=False)  # the latest first, and then the undated ones, the newest first
     oldest_first: bool = False
 
 
 class Catalog(Protocol):
-    async def page(self, wanted: ListFilter, *, before: UUID | None, limit: int) -> Sequence[Image]:
+    async def page(
+        self, wanted: ListFilter, *, before: UUID | None, limit: int, before_taken: str = ""
+    ) -> Sequence[Image]:
         """Returns up to `limit` uploads that follow `before` in the list, or its first ones.
+
+        A list `by_taken` also needs that image's `taken_at`, as `before_taken`.
 
         If they have PAGE_ROWS renditions together or more, it may return fewer. One that is deleted meanwhile may be
         there with `deleted` set, and without its further renditions.

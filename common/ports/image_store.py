@@ -13,7 +13,7 @@ from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage, Deletion
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey, Image, Upload
-from common.domain.images.rendition import Rendered
+from common.domain.images.rendition import PictureFile
 from common.domain.jobs.job import Job
 
 
@@ -110,7 +110,7 @@ class ImageStore(Protocol):
         Concurrent calls may share it.
         """
 
-    async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> list[Image]:
+    async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, PictureFile]]) -> list[Image]:
         """Gives images without renditions the placeholders of their variants, as `JobStore.complete` does.
 
         Returns those that took one.

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
+from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Measured as Measured
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
@@ -54,6 +55,7 @@ class Renderer(Protocol):
         cpu_seconds: float | None = None,
         is_quick: bool = False,
         optimizations: Optimizations = Optimizations.NONE,
+        reads_embedded: bool = False,
     ) -> Rendered:
         """Reads `source`, and writes the processed picture to `target`.
 
@@ -64,6 +66,7 @@ class Renderer(Protocol):
         Decoding may stop below a JPEG's leading crop, so that doesn't prove the file readable. `effort:high` turns all
         that off.
         `optimizations`: how a still result may depart from the processing, also in its format.
+        `reads_embedded`: the result also has what the source says about itself.
 
         Raises PictureRefused if the picture is at fault, and RenderInterrupted if the renderer crashed or hung. Other
         renders go on. Raises Unavailable for FACE_MODELS if the processing needs them, and they aren't installed.
@@ -74,6 +77,12 @@ class Renderer(Protocol):
         """Returns the measures of a file, or of a PDF's page.
 
         Raises as `render` does, also if it needs a password.
+        """
+
+    async def read_embedded(self, source: Path | bytes, owner: str) -> Embedded:
+        """Returns what a file says about itself, without decoding it.
+
+        Raises as `render` does.
         """
 
     async def share(

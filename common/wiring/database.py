@@ -22,7 +22,7 @@ def sql_stores(database: Database) -> Stores:
     from common.adapters.sql.accounts.quotas import SqlQuotaStore
     from common.adapters.sql.accounts.store import SqlAccountStore
     from common.adapters.sql.events import log, webhooks
-    from common.adapters.sql.images import catalog, hidden_files, image_keys, remakes, renditions
+    from common.adapters.sql.images import catalog, embedded, hidden_files, image_keys, remakes, renditions
     from common.adapters.sql.images.owner_limits import OwnerLimiter
     from common.adapters.sql.images.store import SqlImageStore
     from common.adapters.sql.jobs import dispatch, reports, upkeep
@@ -37,6 +37,7 @@ def sql_stores(database: Database) -> Stores:
         images=SqlImageStore(database, limiter, published),
         renditions=renditions.SqlRenditionStore(database, limiter),
         remakes=remakes.SqlRemakeStore(database),
+        embedded=embedded.SqlEmbeddedStore(database),
         variants=SqlVariantStore(database),
         keys=image_keys.SqlImageKeyStore(database),
         hidden_files=hidden_files.SqlHiddenFileStore(database),

@@ -17,25 +17,32 @@ class Page:
     """One page of a list of images.
 
     `last`: the id after which the next page begins, or None when this is the last page.
+    `last_taken`: that image's `taken_at`, if the list is sorted by it.
     """
 
     items: Sequence[Image]
     last: UUID | None
+    last_taken: str = ""
 
 
 async def list_images(
-    ports: Ports, principal: Principal, wanted: ListFilter, *, after: UUID | None, limit: int
+    ports: Ports, principal: Principal, wanted: ListFilter, *, after: UUID | None, limit: int, after_taken: str = ""
 ) -> Page:
     """Lists the caller's own images.
 
     An admin can list everybody's, or one owner's. Raises Forbidden when anybody else names another owner.
     """
     wanted = replace(wanted, owner=_listed_owner(principal, wanted.owner))
-    found = await ports.catalog.page(wanted, before=after, limit=limit + 1)
+    found = await ports.catalog.page(wanted, before=after, limit=limit + 1, before_taken=after_taken)
     items = found[:limit]
     # The store ends a page early if its images have very many renditions.
     goes_on = len(found) > limit or sum(image.rendition_count for image in found) >= PAGE_ROWS
-    return Page(items=[image for image in items if not image.deleted], last=items[-1].id if goes_on else None)
+    existing = [image for image in items if not image.deleted]
+    if not goes_on:
+        return Page(items=existing, last=None)
+    last = items[-1]
+    last_taken = last.embedded.taken_at if wanted.by_taken and last.embedded else ""
+    return Page(items=existing, last=last.id, last_taken=last_taken)
 
 
 async def list_tags(

@@ -15,6 +15,7 @@ from uuid import UUID
 from pydantic import TypeAdapter
 
 from common.domain.accounts.principal import is_subject
+from common.domain.images.embedded import is_taken_at
 from common.domain.images.label_checks import checked_key, checked_tags
 from common.errors import InvalidParameter
 from common.ports.report_store import JobPosition
@@ -73,6 +74,26 @@ def folder_in(cursor: str, key_prefix: str, *query: str | None) -> str | None:
     Raises InvalidParameter.
     """
     return checked_key(key_prefix + _read(cursor, _from_hex, (*query, key_prefix)), "cursor")
+
+
+def cursor_of_image(image_id: UUID, taken_at: str, *query: str | None) -> str:
+    return cursor_of(f"{image_id}_{taken_at.encode().hex()}" if taken_at else image_id, *query)
+
+
+def image_in(cursor: str, *query: str | None) -> tuple[UUID, str]:
+    """Returns the id and the time in a cursor of images.
+
+    Raises InvalidParameter.
+    """
+    return _read(cursor, _image_position, query)
+
+
+def _image_position(text: str) -> tuple[UUID, str]:
+    image_id, _, in_hex = text.partition("_")
+    taken_at = _from_hex(in_hex)
+    if taken_at and not is_taken_at(taken_at):
+        raise ValueError("not a time")
+    return UUID(image_id), taken_at
 
 
 def cursor_of_job(position: JobPosition, *query: str | None) -> str:

@@ -4,7 +4,7 @@ Two kinds of files count against a source's `max_bytes`. A *variant* is a render
 origin's file that was fetched with a query, as in `get.php?id=7`.
 
 The same background task also saves *placeholders*. An image without renditions takes its placeholder, a mean colour
-and a ThumbHash, from the variants that are rendered of it.
+and a ThumbHash, from the variants that are rendered of it. A copy gets its embedded facts that way too.
 
 No request waits for this work. The task writes in batches, and only asks the database for a source's total size when
 an estimate says that the source may be full. If a crash or an outage loses a batch, a variant is recorded at its next
@@ -22,6 +22,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple, TypeVar
 from uuid import UUID
 
+from common.domain.images.embedded import Embedded
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
@@ -36,6 +37,7 @@ from common.ports.blob_store import Bucket
 from common.ports.variant_store import VariantUse
 from common.runtime.overlap import overlap
 from common.usecases.announce import announce_images
+from common.usecases.record_embedded import record_embedded
 
 T = TypeVar("T")
 
@@ -85,6 +87,7 @@ class SourceStorage:
         self._batches: dict[Source, _Batch] = defaultdict(_Batch)
         # For each image: whether the rendered picture shows the whole image, and that picture with its placeholder.
         self._placeholders: dict[UUID, tuple[bool, Rendered]] = {}
+        self._embedded: dict[UUID, Embedded] = {}
         self._estimates: dict[Source, _FreeSpaceEstimate] = {}
         self._writer_task: asyncio.Task[None] | None = None
         self._flush_requested = asyncio.Event()
@@ -122,6 +125,12 @@ class SourceStorage:
             self._placeholders[upload.id] = is_whole, rendered
             self._write_soon()
 
+    def offer_embedded(self, image_id: UUID, embedded: Embedded) -> None:
+        """Queues what a render has read in an image's file."""
+        if len(self._embedded) < MAX_PENDING_ENTRIES:
+            self._embedded[image_id] = embedded
+            self._write_soon()
+
     async def flush(self) -> None:
         """Writes all pending batches."""
         if self._writer_task:
@@ -141,17 +150,20 @@ class SourceStorage:
 
     async def _write_all(self) -> None:
         """Writes the pending batches and placeholders every WRITE_SECONDS, until none is left."""
-        while self._batches or self._placeholders:
+        while self._batches or self._placeholders or self._embedded:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._flush_requested.wait(), WRITE_SECONDS)
             batches = self._batches
             placeholders = self._placeholders
+            embedded = self._embedded
             self._batches = defaultdict(_Batch)
             self._placeholders = {}
+            self._embedded = {}
             try:
                 for source, batch in batches.items():
                     await self._write_batch(source, batch)
                 await self._write_placeholders(placeholders)
+                await record_embedded(self._ports, embedded)
             except Unavailable as error:
                 log.warning("sources' bookkeeping not written", service=error.service, reason=error.reason)
 

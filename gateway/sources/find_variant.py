@@ -260,6 +260,8 @@ class Variants:
         variant = _variant_of(request, render, reply)
         self._memory.put(request.id, variant)
         self.storage.offer_placeholder(request.upload, render.steps, reply.rendered)
+        if reply.rendered.embedded is not None:
+            self.storage.offer_embedded(request.upload.id, reply.rendered.embedded)
         self._store_later(request, render.steps, variant)
         return _TimedVariant(variant, reply.seconds)
 
@@ -307,6 +309,7 @@ class Variants:
             is_quick=True,
             cpu_seconds=cpu_seconds,
             optimizations=request.optimizations,
+            reads_embedded=upload.embedded is None,
             bill=bill,
             was_admitted=request.is_new_image,
         )

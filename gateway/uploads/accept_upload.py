@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from uuid import UUID
 
 from common.domain.ids import uuid7
+from common.domain.images.embedded import NOTHING_EMBEDDED
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import DEFAULT_NAME, Image, Upload
 from common.domain.images.key_state import holding
@@ -24,6 +25,7 @@ from common.errors import InvalidProcessing, UnsupportedMedia, too_large
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly, measured_format
 from common.formats.header import Header
+from common.formats.metadata_blocks import can_have_metadata
 from common.formats.unsupported import allowing, missing_extra
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent
@@ -114,7 +116,8 @@ async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy,
 
     # With a worker: it measures the file, and a thread checks the renditions against the result.
     measured = await _measure_on_worker(ports, limits, request, image_id, outcome.kind)
-    measured_header = Header(kind=outcome.kind, size=(measured.width, measured.height))
+    size = measured.width, measured.height
+    measured_header = Header(kind=outcome.kind, size=size, has_metadata=can_have_metadata(outcome.kind))
     return await limits.in_thread(request.payer, lambda: check_header(measured_header, measured))
 
 
@@ -212,6 +215,7 @@ def _checked_image(
         names=names,
         key_state=holding(options.key),
         copy=options.copy,
+        embedded=None if header.has_metadata else NOTHING_EMBEDDED,
         **options.labels.given_labels(),
     )
     return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))

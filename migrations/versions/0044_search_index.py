@@ -22,6 +22,8 @@ _TEXT = (
     "NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' "
     "|| coalesce(NEW.tags, '') || ' ' || coalesce({}, '')"
 )
+# From revision 0071 on.
+_EMBEDDED = " || coalesce(' ' || nullif(NEW.embedded, ''), '')"
 _POSTGRES_TEXT = _TEXT.format(
     f"""CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST({_METADATA} AS json) ->> 'alt' END"""
 )
@@ -136,12 +138,13 @@ def _index_sqlite() -> None:
 
 def _insert(source: str = "", batch: str = "") -> str:
     """On SQLite, it calls no function of ours, so that any program can still write to the file."""
+    embedded = _EMBEDDED if _has_embedded() else ""
     if online.is_postgres():
-        text = f'({_POSTGRES_TEXT}) COLLATE "C"'
+        text = f'({_POSTGRES_TEXT}{embedded}) COLLATE "C"'
         values = f"{_POSTGRES_FORMS}, NULL"
         end = "OFFSET 0) AS texts ON CONFLICT DO NOTHING"
     else:
-        text = _SQLITE_TEXT
+        text = _SQLITE_TEXT + embedded
         end = "LIMIT -1 OFFSET 0)"
         values = f"CASE WHEN {_IS_ASCII} THEN upper(given) END, CASE WHEN NOT {_IS_ASCII} THEN given END"
     return f"""
@@ -156,17 +159,27 @@ def _has_further_rows() -> bool:
     return not online.has_table("renditions")
 
 
+def _has_embedded() -> bool:
+    return online.has_column("images", "embedded")
+
+
 def _is_image() -> str:
     return "NEW.upload_id IS NULL AND NOT NEW.deleted" if _has_further_rows() else "NOT NEW.deleted"
 
 
 def create_triggers() -> None:
-    """Revision 0061 calls this too, for its new table."""
+    """Revisions 0061 and 0071 call this too, for their new columns."""
     watched = (*_WATCHED, "upload_id") if _has_further_rows() else _WATCHED
+    if _has_embedded():
+        watched = (*watched, "embedded")
     add = _insert() + ";"
     remove = "DELETE FROM image_texts WHERE image_id = OLD.id;"
     differs = "IS DISTINCT FROM" if online.is_postgres() else "IS NOT"
-    is_changed = " OR ".join(f"OLD.{name} {differs} NEW.{name}" for name in watched)
+    changes = [f"OLD.{name} {differs} NEW.{name}" for name in watched]
+    if _has_embedded():
+        # Most photos have only a date, which adds no text.
+        changes[-1] = "coalesce(OLD.embedded, '') <> coalesce(NEW.embedded, '')"
+    is_changed = " OR ".join(changes)
     cases = (
         ("INSERT", _is_image(), add),
         (f"UPDATE OF {', '.join(watched)}", is_changed, remove + add),
@@ -183,11 +196,15 @@ def create_triggers() -> None:
             op.execute(f"{trigger} BEGIN {body} END")
 
 
-def downgrade() -> None:
-    """Keeps the extension, which others may use."""
+def drop_triggers() -> None:
     for name in _TRIGGERS:
         op.execute(
             f"DROP FUNCTION IF EXISTS {name}() CASCADE" if online.is_postgres() else f"DROP TRIGGER IF EXISTS {name}"
         )
+
+
+def downgrade() -> None:
+    """Keeps the extension, which others may use."""
+    drop_triggers()
     op.drop_table("image_texts")
     op.execute("DROP TABLE IF EXISTS image_trigrams")

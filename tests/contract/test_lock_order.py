@@ -15,6 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from common.domain.images.change import Change
+from common.domain.images.embedded import Embedded
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy
@@ -116,6 +117,8 @@ def changes_of(images, rows):
         "cancel all": lambda: images.cancel(*(each.waiting.id for each in rows.pictures)),
         "undo all": lambda: images.retry_failed(*(each.failed.id for each in rows.pictures)),
         "lend placeholders": lambda: images.lend_placeholders(placeholders),
+        "record captions": lambda: images.ports["embedded"].record(dict.fromkeys(placeholders, Embedded(title="A"))),
+        "request readings": lambda: images.ports["embedded"].request(list(placeholders)),
         "claim": claim_image,
         "complete a replacement": lambda: images.complete(rows.running.id, rows.running.fence, RESULT),
         "fail a replacement": lambda: images.fail(rows.running.id, rows.running.fence, FAILURE, HOUR),

@@ -6,6 +6,7 @@ from functools import cache
 from PIL import Image, PngImagePlugin
 
 from tests.support.rendering import RED
+from worker.imaging.metadata.reading import Metadata
 
 NAME = "Zoë 山田"
 NOTICE = "© 2024 Łódź & <Co>"
@@ -66,3 +67,7 @@ def sources():
         png({"XML:com.adobe.xmp": XMP.decode()}),
         png({"Raw profile type exif": f"\nexif\n  {len(exif())}\n{exif().hex()}\n"}, is_zipped=True),
     ]
+
+
+def read_credit(content, kind):
+    return Metadata.read(content, kind).credit()

@@ -15,6 +15,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
+from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
 from common.errors import BlobNotFound, EventsExpired, Unauthorized
@@ -202,6 +203,9 @@ class FakeRenderer:
             target.content = self.content
         sha256 = hashlib.sha256(self.content).hexdigest()
         return Rendered(content_type="image/jpeg", size_bytes=len(self.content), sha256=sha256, width=800, height=600)
+
+    async def read_embedded(self, source, owner):
+        return Embedded()
 
     async def share(self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str) -> None:
         self.shared.append([each.canonical for each in requested])

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from common.domain.processings.processing import Processing
 from common.domain.processings.quality import fitted, max_retries
 from common.formats import Format, Size
-from worker.imaging.credit.fields import Credit
-from worker.imaging.credit.writing import avif_metadata, with_credit
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode
 from worker.imaging.encoding.profile_tag import with_p3_profile
+from worker.imaging.metadata.credit import Credit
+from worker.imaging.metadata.write_credit import avif_metadata, with_credit
 
 
 @dataclass(frozen=True, slots=True)

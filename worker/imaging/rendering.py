@@ -16,6 +16,7 @@ from typing import Any
 
 from PIL import Image
 
+from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.domain.processings.encoder_effort import Effort
@@ -24,16 +25,17 @@ from common.domain.processings.size_limits import check_size
 from common.domain.sources.optimizations import Optimizations
 from common.errors import PictureRefused, readable_size
 from common.formats import Format, Limits, Size
+from common.formats.check_upload import recognize
 from common.formats.header import Header
 from worker.imaging.content_crops import with_cuts
-from worker.imaging.credit.fields import Credit
-from worker.imaging.credit.reading import read_credit
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below
 from worker.imaging.encoding.fewer_frames import thin_out
 from worker.imaging.gamut import resolve_gamut, with_colours_in_p3
 from worker.imaging.lighter import Still, lightest, needs_png
+from worker.imaging.metadata.credit import Credit
+from worker.imaging.metadata.reading import Metadata
 from worker.imaging.output import Output
 from worker.imaging.placeholder import placeholder_of
 from worker.imaging.shared_decode import decode_or_share
@@ -90,12 +92,13 @@ def render(
     limits: Limits,
     *,
     keeps_credit: bool = False,
+    reads_embedded: bool = False,
     is_quick: bool = False,
     optimizations: Optimizations = Optimizations.NONE,
 ) -> Rendered:
     """Renders the source as the canonical `processing_text` says, and writes the result to the target.
 
-    `keeps_credit` keeps the picture's authors and copyright. `Renderer.render` explains `is_quick` and `optimizations`.
+    `keeps_credit` keeps the picture's authors and copyright. `Renderer.render` explains the other options.
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit.
     """
@@ -107,11 +110,21 @@ def render(
         header, frames = source.decode(requested)
         requested = with_marks(requested.applied_to(header.kind), header.upright_size, files.marks, limits)
 
+    metadata = Metadata.read(source.data, header.kind) if keeps_credit or reads_embedded else Metadata([])
     if requested.output_format(header.kind).traits.is_cleaned:
-        return _write_cleaned_svg(source, frames, header.size)
+        rendered = _write_cleaned_svg(source, frames, header.size)
+    else:
+        plan = _plan_result(source, header, requested)
+        credit = metadata.credit() if keeps_credit else Credit()
+        rendered = _write_pixels(source, header, frames, plan, optimizations, credit)
+    return replace(rendered, embedded=metadata.embedded()) if reads_embedded else rendered
 
-    plan = _plan_result(source, header, requested)
-    return _write_pixels(source, header, frames, plan, optimizations, keeps_credit=keeps_credit)
+
+def read_embedded(files: Files, _processing_text: str, _limits: Limits) -> Embedded:
+    """A RenderFunction that only reads what the source says about itself."""
+    data = files.read_source()
+    kind = recognize(data)
+    return Metadata.read(data, kind).embedded() if kind else Embedded()
 
 
 def render_file(
@@ -169,8 +182,7 @@ def _write_pixels(
     frames: Iterator[Frame],
     plan: _Plan,
     optimizations: Optimizations,
-    *,
-    keeps_credit: bool,
+    credit: Credit,
 ) -> Rendered:
     """Processes and encodes the frames, and writes the file to the target."""
     processed = _process_frames(frames, plan, header)
@@ -183,7 +195,6 @@ def _write_pixels(
     background = colour_below(kind, plan.background)
     color, thumbhash = placeholder_of(first[0].image, background, is_p3=plan.for_frames.keeps_gamut)
 
-    credit = read_credit(source.data, header.kind) if keeps_credit else Credit()
     output = Output(plan.for_frames, plan.size, plan.frame_count, header.loops, source.is_quick, credit)
     may_try_other_files = bool(optimizations) and plan.frame_count == 1
     still = Still(first[0].image, output, source.data, header) if may_try_other_files else None
@@ -279,7 +290,8 @@ def rehearse() -> None:
     of these writes also copies a page. Nothing here may start a thread, which would make forking unsafe.
     """
     source = io.BytesIO()
-    Image.new("RGB", (128, 16)).save(source, "JPEG")  # large enough to take a photo's way through the code
+    blank = Image.new("RGB", (128, 16))  # large enough to take a photo's way through the code
+    blank.save(source, "JPEG", xmp=b"<xmpmeta/>")
     # Python 3.11 specializes a function at its eighth call. More renders would only delay the start.
     for text in ("resize:104|grayscale", "resize:104", "resize:104|format:webp") * 3:
-        render(Files(source, io.BytesIO()), text, Limits())
+        render(Files(source, io.BytesIO()), text, Limits(), reads_embedded=True)

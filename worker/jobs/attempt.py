@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Remake, Result
 from common.domain.jobs.job import Check, Job
 from common.domain.jobs.report import Tally
@@ -45,10 +46,11 @@ class WorkerParts:
 
 @dataclass(frozen=True, slots=True)
 class _Picture:
-    """A rendered picture: what its row will say about it, and its file."""
+    """A rendered picture: what its row will say about it, its file, and what was read in its original."""
 
     result: Result
     content: Path | bytes
+    embedded: Embedded | None
 
 
 class Attempt:
@@ -92,7 +94,7 @@ class Attempt:
             with self._worker.held.storing(picture.result.size_bytes):
                 self._has_rendered.set_result(None)
                 await self._store(picture)
-                await self._complete(picture.result)
+                await self._complete(picture)
 
     async def _render(self, new_path: NewPath) -> _Picture:
         """Fetches the files, and has a render process make the picture. Raises NotBegun if the job gets no process."""
@@ -109,10 +111,12 @@ class Attempt:
                 # A large file often has a large result, which then needn't pass through memory.
                 target = new_path() if isinstance(original, Path) else ResultBuffer(new_path)
                 await files.share(renderer, job)  # decodes once for all of the image's jobs
-                rendered = await renderer.render(original, target, steps, job.owner, watermarks, files.shared)
+                rendered = await renderer.render(
+                    original, target, steps, job.owner, watermarks, files.shared, reads_embedded=job.reads_embedded
+                )
 
         content = target.content if isinstance(target, ResultBuffer) else target
-        return _Picture(rendered.stored_as(job.result_key), content)
+        return _Picture(rendered.stored_as(job.result_key), content, rendered.embedded)
 
     async def _store(self, picture: _Picture) -> None:
         if isinstance(self._job.task, Check):
@@ -122,9 +126,13 @@ class Attempt:
         with stage("put"):
             await self._worker.ports.blobs.put(Bucket.PROCESSED, result.key, picture.content, result.content_type)
 
-    async def _complete(self, result: Result) -> None:
+    async def _complete(self, picture: _Picture) -> None:
         worker = self._worker
+        result = picture.result
         async with self._image.completing:
+            if picture.embedded is not None:
+                # This comes first, so that a completed image has its facts. The completion announces both.
+                await worker.ports.embedded.record({self._job.image_id: picture.embedded})
             if isinstance(self._job.task, Remake):
                 await complete_remake(worker.ports, worker.tally, self._job, result, worker.policy)
             else:

@@ -14,7 +14,7 @@ from common.errors import Unavailable
 from worker.pool.files import Files
 from worker.pool.fork_server import REQUEST
 from worker.pool.memory_usage import PrivateMemory
-from worker.pool.render_process import FORGET, MESSAGE_BYTES, REST, STARTED, Outcome
+from worker.pool.render_process import FORGET, MESSAGE_BYTES, RESPONSE_BYTES, REST, STARTED, Outcome
 from worker.pool.responses import parse_response
 
 # How long a fork server may take to load the decoders, and to end.
@@ -197,7 +197,7 @@ class RenderProcess:
 
     async def _line(self, seconds: float) -> bytes:
         async with asyncio.timeout(seconds):
-            while b"\n" not in self._unread and len(self._unread) < MESSAGE_BYTES and (more := await self._receive()):
+            while b"\n" not in self._unread and len(self._unread) < RESPONSE_BYTES and (more := await self._receive()):
                 self._unread += more
         if not self._unread:
             raise EOFError

@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Concatenate, NamedTuple, NoReturn, Self
 from uuid import UUID
 
+from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.steps.plugin import PluginFailed
 from common.errors import DISK_FULL, PictureRefused
@@ -32,11 +33,13 @@ from worker.pool.last_picture import LastPicture
 from worker.pool.sandbox import Sandbox
 
 # Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if
-# that isn't a result, or a page's measures. It also gets `is_quick` and `optimizations`, if they are set.
-RenderFunction = Callable[Concatenate[Files, str, Limits, ...], Rendered | Measured | None]
+# that isn't a result, or what it has read. It also gets those options of `Renderer.render` that are set.
+RenderFunction = Callable[Concatenate[Files, str, Limits, ...], Rendered | Measured | Embedded | None]
 
-# The maximum size of a request or a response.
+# The maximum size of a request, and of what is received at once.
 MESSAGE_BYTES = 1 << 16
+# JSON takes up to 12 bytes for a character of a caption.
+RESPONSE_BYTES = 1 << 18
 # Begins a process's first line, which has its id.
 STARTED = b"@"
 # Asks an idle process to release the memory that it has freed. It doesn't respond.
@@ -93,7 +96,7 @@ class PluginFault:
     traceback: str
 
 
-Outcome = Rendered | Measured | None | Failure | DiskFull | PluginFault | str
+Outcome = Rendered | Measured | Embedded | None | Failure | DiskFull | PluginFault | str
 """A child's response.
 
 It is the function's result, why the picture is refused, that the disk is full, a plugin's mistake, or the traceback of

@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import BinaryIO, Self
 
 from common.config.settings import Settings
+from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.jobs import abilities
 from common.domain.processings.processing import Processing
@@ -52,6 +53,7 @@ from worker.pool.unnamed_files import open_source, open_target, read_only, unnam
 RENDER = "worker.imaging.rendering:render"
 RENDER_WITH_CREDIT = "worker.imaging.rendering:render_with_credit"
 SHARE = "worker.imaging.shared_decode:share"
+READ_EMBEDDED = "worker.imaging.rendering:read_embedded"
 MEASURE = "worker.imaging.opening:measure"
 # A render may meet a dead idle process, and then a dead fork server, before it gets a new one.
 _MAX_PROCESSES_PER_RENDER = 3
@@ -143,9 +145,12 @@ class RenderPool:
         cpu_seconds: float | None = None,
         is_quick: bool = False,
         optimizations: Optimizations = Optimizations.NONE,
+        reads_embedded: bool = False,
     ) -> Rendered:
         """Renders in a child, and checks its result. Cancelling this ends the child."""
-        keywords = _keywords_unless_default(is_quick=is_quick, optimizations=optimizations)
+        options = {"is_quick": is_quick, "optimizations": optimizations, "reads_embedded": reads_embedded}
+        # A render function need not accept the options that aren't set.
+        keywords: dict[str, object] = {name: value for name, value in options.items() if value}
 
         with open_target(target) as written:
             # The inputs are closed first, so that their memory is free before the result is read.
@@ -168,6 +173,15 @@ class RenderPool:
         if not isinstance(measured, Measured):
             raise crashed()
         return measured
+
+    async def read_embedded(self, source: Path | bytes, owner: str) -> Embedded:
+        with open_source(source) as reading, unnamed_file(0) as unused:
+            files = Files(reading, unused)
+            request = _Request(READ_EMBEDDED, files, Processing(), owner, self._settings.render_seconds)
+            embedded = await self._result_of(request)
+        if not isinstance(embedded, Embedded):
+            raise crashed()
+        return embedded
 
     async def share(
         self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str
@@ -198,7 +212,7 @@ class RenderPool:
         configured = self._settings.render_seconds
         return min(requested_seconds or configured, configured)
 
-    async def _result_of(self, request: _Request) -> Rendered | Measured | None:
+    async def _result_of(self, request: _Request) -> Rendered | Measured | Embedded | None:
         """Runs the request in a child. Returns its result, or raises the error that the child reports."""
         match await self._outcome_in_slot(request):
             case Failure(code=code, detail=detail, mark_id=mark_id, lacking=lacking):
@@ -364,16 +378,6 @@ class RenderPool:
                 self._idle.end_all()
                 await self._server.stop()
                 self._server = await self._start_server()
-
-
-def _keywords_unless_default(*, is_quick: bool, optimizations: Optimizations) -> dict[str, object]:
-    """Returns only the options that are set, because a render function need not accept the others."""
-    keywords: dict[str, object] = {}
-    if is_quick:
-        keywords["is_quick"] = is_quick
-    if optimizations:
-        keywords["optimizations"] = optimizations
-    return keywords
 
 
 def _error_for_exit(exit_code: int, request: _Request) -> RenderFailed:

@@ -11,6 +11,7 @@ from typing import BinaryIO
 
 from pydantic import TypeAdapter
 
+from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.steps.output import MAX_SECOND
 from common.errors import RenderInterrupted
@@ -47,6 +48,10 @@ def parse_response(line: bytes) -> Outcome | int:
         raise ValueError("not a picture's description")
     if isinstance(response, Measured) and not _is_possible(response):
         raise ValueError("not a file's measures")
+    if isinstance(response, Rendered) and response.embedded:
+        return replace(response, embedded=response.embedded.tidied())
+    if isinstance(response, Embedded):
+        return response.tidied()
     return response
 
 

@@ -118,6 +118,7 @@ class RequestRenderer:
                     cpu_seconds=request.cpu_seconds,
                     is_quick=request.is_quick,
                     optimizations=request.optimizations,
+                    reads_embedded=request.reads_embedded,
                 )
         made_at = datetime.now(UTC)
         content = target.content

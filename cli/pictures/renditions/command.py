@@ -1,4 +1,4 @@
-"""The commands `image-processor renditions` and `image-processor verify`.
+"""The commands `image-processor renditions`, `verify` and `read-embedded`.
 
 Each command imports its code when it runs, so that other commands don't load the gateway. The commands' docstrings are
 their help texts.
@@ -262,3 +262,22 @@ def verify(
 
     session = Session(data, Filters(owner, tag, key_prefix, since, until))
     session.verify(reads_data=read_data, repairs=repair)
+
+
+def read_embedded(
+    owner: OWNER = None,
+    tag: TAGS = None,
+    key_prefix: KEY_PREFIX = None,
+    since: SINCE = None,
+    until: UNTIL = None,
+    data: DATA = None,
+) -> None:
+    """Read the captions, keywords and dates of stored images.
+
+    New uploads get them by themselves. This is for images whose `embedded` is null, such as those from before 2.1. The
+    workers read a few files at a time, so uploads don't wait. Stop it with Ctrl-C, and run it again to go on.
+
+    Exit codes: 0 if all went well, 1 if a file couldn't be read, 2 for wrong options, 130 after Ctrl-C."""
+    from cli.pictures.renditions.session import Filters, Session
+
+    Session(data, Filters(owner, tag, key_prefix, since, until)).read_embedded()

@@ -66,6 +66,14 @@ async def jobs_by_image(ports: Ports, image_ids: Sequence[UUID], report: Report)
     return found
 
 
+async def count_processes(ports: Ports, report: Report) -> int:
+    """Returns how many render processes the workers have, and tells the user if no worker runs."""
+    workers = running_workers(await report.retry(ports.reports.figures))
+    if not workers:
+        report.print_progress("No worker is running. Start `serve` or a worker, and this command goes on.")
+    return sum(worker.processes for worker in workers)
+
+
 @asynccontextmanager
 async def in_background(work: Coroutine[None, None, None]) -> AsyncIterator[None]:
     """Runs `work` during the block, and cancels it when the block ends."""
@@ -261,10 +269,4 @@ class TaskRunner:
                 latest = max(self._waiting_job_errors, key=lambda error: error.at)
                 self._report.print_progress(f"The workers' last error: {latest.detail}")
             if self._pending:
-                await self._count_workers()
-
-    async def _count_workers(self) -> None:
-        workers = running_workers(await self._report.retry(self._ports.reports.figures))
-        self._worker_processes = sum(worker.processes for worker in workers)
-        if not workers:
-            self._report.print_progress("No worker is running. Start `serve` or a worker, and this command goes on.")
+                self._worker_processes = await count_processes(self._ports, self._report)

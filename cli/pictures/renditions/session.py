@@ -1,4 +1,4 @@
-"""Runs the commands `renditions` and `verify`: checks their options, opens the installation, and prints the outcome.
+"""Runs the commands for many images: checks their options, opens the installation, and prints the outcome.
 
 These commands work directly on the installation's database, store and queue (its `Ports`), and not through the API.
 """
@@ -15,6 +15,7 @@ import typer
 from cli.installation import quiet_settings, run_with_ports
 from cli.messages import WrongUsage, counted, printable
 from cli.pictures.renditions.plans import Plan, carry_out, count_tasks
+from cli.pictures.renditions.read_embedded import Reading, totals
 from cli.pictures.renditions.report import Report
 from cli.pictures.renditions.selection import Selection
 from cli.pictures.renditions.verify_files import Verification
@@ -159,6 +160,18 @@ class Session:
             raise
         self.warn_if_empty(report.selected)
         _print_lines(*report.totals(verb))
+        raise typer.Exit(1 if report.failed else 0)
+
+    def read_embedded(self) -> None:
+        """Has the selected images' files read, prints the totals, and exits with 1 if one couldn't be read."""
+        report = terminal_report()
+        try:
+            self.run(lambda ports: Reading(ports, report).run(self.selection))
+        except typer.Exit:
+            _print_lines(*totals(report))
+            raise
+        self.warn_if_empty(report.selected)
+        _print_lines(*totals(report))
         raise typer.Exit(1 if report.failed else 0)
 
     def verify(self, *, reads_data: bool, repairs: bool) -> None:

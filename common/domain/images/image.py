@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
+from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
 from common.domain.images.key_state import UNKEYED, Awaits, Holds, InTrash, KeyState, Trashed
 from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
@@ -126,6 +127,7 @@ class Upload(Original, Labels):
             bytes found the key free.
         own_version, changed_at: The count and the time of changes that concern no rendition, such as new labels.
         kept_placeholder: The mean colour and the ThumbHash, if the upload asked for no rendition.
+        embedded: What the file says about itself, or None until a worker has read that.
     """
 
     names: dict[str, str] = field(default_factory=dict, hash=False)
@@ -134,6 +136,7 @@ class Upload(Original, Labels):
     own_version: int = field(default=0, compare=False)
     changed_at: datetime | None = field(default=None, compare=False)
     kept_placeholder: tuple[str, str] | None = None
+    embedded: Embedded | None = None
 
     @property
     def key(self) -> str | None:
@@ -158,7 +161,7 @@ class Upload(Original, Labels):
         return isinstance(self.key_state, InTrash)
 
     def for_pictures(self) -> Self:
-        """Returns the upload without its names and labels, except the focus.
+        """Returns the upload without its names, its embedded facts, and its labels except the focus.
 
         Use this before caching an upload: its names and labels can take 100 kilobytes, and no render needs them.
         """
@@ -167,7 +170,8 @@ class Upload(Original, Labels):
     def unneeded_for_pictures(self) -> dict[str, Any]:
         """Returns the fields that `for_pictures` empties, with their empty values."""
         empty = Labels(focus=self.focus)
-        return {"names": {}, **{name: getattr(empty, name) for name in LABEL_NAMES}}
+        embedded = None if self.embedded is None else NOTHING_EMBEDDED
+        return {"names": {}, "embedded": embedded, **{name: getattr(empty, name) for name in LABEL_NAMES}}
 
 
 _ORIGINAL_FIELDS = tuple(each.name for each in fields(Original))
@@ -293,6 +297,14 @@ class Image(Upload):
     @property
     def result(self) -> Result | None:
         return self.first.result if self.first else None
+
+    @property
+    def needs_reading(self) -> bool:
+        """Whether a worker must fetch a new image's file only for its embedded facts.
+
+        Otherwise the first job reads them, or a copy's first variant.
+        """
+        return self.embedded is None and self.first is None and not self.is_copy
 
     def abridged(self) -> Self:
         """Returns the image with only its first rendition and no names. The rest can take half a megabyte."""

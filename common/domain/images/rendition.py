@@ -12,6 +12,8 @@ from datetime import datetime
 from enum import StrEnum
 from uuid import UUID
 
+from common.domain.images.embedded import Embedded
+
 
 class ImageStatus(StrEnum):
     """An image is `uploaded` once it is safe, `queued` once the broker has its message, then `processing`, and \
@@ -160,7 +162,7 @@ CANCELLATION = Failure(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rendered:
+class PictureFile:
     """A processed picture: its size in bytes, its SHA-256 in hex, and its width and height in pixels.
 
     `color` (its mean colour as `#rrggbb`) and `thumbhash` (in base64) are what a page shows while the picture loads.
@@ -174,12 +176,19 @@ class Rendered:
     color: str | None = None
     thumbhash: str | None = None
 
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rendered(PictureFile):
+    """A picture that was just made. `embedded` is what its original says about itself, if that was asked for."""
+
+    embedded: Embedded | None = None
+
     def stored_as(self, key: str) -> "Result":
-        return Result(key=key, **{each.name: getattr(self, each.name) for each in fields(Rendered)})
+        return Result(key=key, **{each.name: getattr(self, each.name) for each in fields(PictureFile)})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Result(Rendered):
+class Result(PictureFile):
     """A processed picture that is stored: `key` in the processed bucket."""
 
     key: str

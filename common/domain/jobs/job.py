@@ -156,6 +156,11 @@ class Job:
         return Render(self.rendition.processing)
 
     @property
+    def reads_embedded(self) -> bool:
+        """Whether its render also reads what the file says about itself. Only an image's first job does."""
+        return self.id == self.image_id and (self.upload is None or self.upload.embedded is None)
+
+    @property
     def has_outcome(self) -> bool:
         """Whether the job has completed or failed, so that no worker will claim it."""
         return self.state in (None, JobState.FAILING)

@@ -20,7 +20,7 @@ from typing import NamedTuple, Self, TypeVar
 from uuid import UUID
 
 from common.domain.images.image import Original
-from common.domain.images.rendition import Rendered
+from common.domain.images.rendition import PictureFile
 from common.domain.processings.processing import Processing
 from common.formats import Format
 
@@ -87,7 +87,7 @@ class Variant:
     placeholder: tuple[str, str] | None = None
 
     @classmethod
-    def of(cls, key: str, rendered: Rendered, made_at: datetime, body: bytes | None = None) -> Self:
+    def of(cls, key: str, rendered: PictureFile, made_at: datetime, body: bytes | None = None) -> Self:
         """Returns the variant for a render's result."""
         return cls(
             key=key,
@@ -165,7 +165,7 @@ def least_used(uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
     return chosen
 
 
-def shows_whole_picture(upload: Original, processing: Processing, result: Rendered) -> bool:
+def shows_whole_picture(upload: Original, processing: Processing, result: PictureFile) -> bool:
     """Whether a rendered result looks like the original: uncropped, and in the original's colours.
 
     An image without renditions takes its placeholder from the first picture that is rendered of it. The placeholder of

@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from datetime import date
 from typing import Annotated, Literal
 
 from fastapi import APIRouter, Query, Request, Response
@@ -17,13 +18,21 @@ from common.domain.images.label_checks import (
     checked_words,
 )
 from common.domain.images.rendition import ImageStatus
+from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter
 from common.resources import IMAGES, ImageResource
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json
 from gateway.images.list_images import get_usage, list_folders, list_images, list_tags
 from gateway.problems import DOCUMENTED
-from gateway.requests.cursors import cursor_of, cursor_of_folder, cursor_of_text, folder_in, position_in, tag_in
+from gateway.requests.cursors import (
+    cursor_of_folder,
+    cursor_of_image,
+    cursor_of_text,
+    folder_in,
+    image_in,
+    tag_in,
+)
 from gateway.requests.parameters import PRINTABLE, Cursor, Limit, bracketed_items
 from gateway.responses.reading import NOT_CACHED, add_read, image_resource, json_response
 from gateway.state import InGateway
@@ -48,7 +57,10 @@ KeyPrefix = Annotated[str | None, Query(max_length=LONGEST_KEY, description="onl
 Sha256 = Annotated[
     str | None, Query(pattern=r"^[0-9a-fA-F]{64}$", description="only images whose original has this hash, in hex")
 ]
-WORDS = f"up to {MAX_WORDS} words, each of which is a part of the file name, the key, a tag or `metadata.alt`"
+WORDS = (
+    f"up to {MAX_WORDS} words, each of which is a part of the file name, the key, a tag, `metadata.alt` "
+    "or a text in `embedded`"
+)
 Search = Annotated[str, Query(max_length=LONGEST_SEARCH, description=WORDS)]
 Trashed = Annotated[bool, Query(description="`true` lists only the images in the trash")]
 Earlier = Annotated[bool, Query(description="`false` leaves out the earlier versions of replaced images")]
@@ -57,7 +69,12 @@ WithKeys = Annotated[bool, Query(description="`true` adds the keys that end at t
 Public = Annotated[
     bool | None, Query(description="`true` lists only the images that are public now, and `false` only the others")
 ]
-Order = Annotated[Literal["newest", "oldest"], Query(description="which images come first")]
+TakenFrom = Annotated[date | None, Query(description="only images that were taken on this day or later")]
+TakenUntil = Annotated[date | None, Query(description="only images that were taken on this day or earlier")]
+Order = Annotated[
+    Literal["newest", "oldest", "taken"],
+    Query(description="which images come first; `taken` begins with the latest photo, and ends with the undated ones"),
+]
 # It has a part of a key in hex, and a character may have four bytes.
 FolderCursor = Annotated[
     str | None, Query(max_length=8 * LONGEST_KEY + 100, description="`next_cursor` of the previous page")
@@ -142,6 +159,8 @@ async def list_page(
     only_earlier: OnlyEarlier = False,
     former_key: FormerKey = None,
     public: Public = None,
+    taken_from: TakenFrom = None,
+    taken_until: TakenUntil = None,
 ) -> Response:
     """Your images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
@@ -151,6 +170,8 @@ async def list_page(
     key_prefix = checked_key(key_prefix, "key_prefix")
     sha256 = sha256 and sha256.lower()
     former_key = checked_key(former_key, "former_key")
+    if taken_from and taken_until and taken_until < taken_from:
+        raise InvalidParameter("taken_until", "must not be before taken_from")
     wanted = ListFilter(
         owner=owner,
         status=status,
@@ -165,23 +186,27 @@ async def list_page(
         earlier=earlier,
         only_earlier=only_earlier,
         public=public,
+        taken_from=taken_from,
+        taken_until=taken_until,
+        by_taken=order == "taken",
         oldest_first=order == "oldest",
     )
     query = [caller.subject, repr(replace(wanted, tags=tuple(sorted(tags))))]
     if public is not None:
         query.append(f"public={public}")
-    after = None if cursor is None else position_in(cursor, *query)
+    if wanted.by_taken or taken_from or taken_until:
+        query.append(f"taken {order} {taken_from} {taken_until}")
+    after, after_taken = (None, "") if cursor is None else image_in(cursor, *query)
     async with gateway.limits.searches.slot(caller.payer):
-        page = await list_images(gateway.ports, caller, wanted, after=after, limit=limit)
+        page = await list_images(gateway.ports, caller, wanted, after=after, limit=limit, after_taken=after_taken)
         # Within the slot, because a page can take megabytes of memory.
         items = []
         for image in page.items:
             items.append(await image_resource(gateway, image))
             # Signing a link can take most of a millisecond. This lets other requests run in between.
             await asyncio.sleep(0)
-    return json_response(
-        ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_CACHED
-    )
+    next_cursor = cursor_of_image(page.last, page.last_taken, *query) if page.last else None
+    return json_response(ImagePage(items=items, next_cursor=next_cursor), NOT_CACHED)
 
 
 async def tag_page(

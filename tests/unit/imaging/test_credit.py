@@ -11,10 +11,9 @@ import pytest
 from PIL import Image, ImageSequence, PngImagePlugin
 
 from common.formats import Format, sniff
-from tests.support.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, saved, sources, xmp
+from tests.support.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, read_credit, saved, sources, xmp
 from tests.support.rendering import BLUE, LIMITS
-from worker.imaging.credit.fields import Credit
-from worker.imaging.credit.reading import read_credit
+from worker.imaging.metadata.credit import Credit
 from worker.imaging.rendering import render, render_with_credit
 from worker.pool.files import Files
 

@@ -62,7 +62,7 @@ class TimedRenderer(FakeRenderer):
         self.begun = []
         self.result_bytes = 1000
 
-    async def render(self, source, *arguments):
+    async def render(self, source, *arguments, **how):
         self.begun.append(seconds := float(source if isinstance(source, bytes) else source.read_bytes()))
         await asyncio.sleep(seconds)
         return replace(await super().render(source, *arguments), size_bytes=self.result_bytes)

@@ -15,11 +15,11 @@ from common.formats.heif import HeifHeader
 from common.formats.jpeg import JpegHeader
 from common.formats.png import PngHeader
 from common.formats.webp import WebpHeader
-from worker.imaging.credit.fields import Credit
-from worker.imaging.credit.writing import with_credit
 from worker.imaging.decoding.colour import profile_in
 from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.embedded_profiles import embedded_profile
+from worker.imaging.metadata.credit import Credit
+from worker.imaging.metadata.write_credit import with_credit
 from worker.imaging.reuse.avif import bare_avif
 from worker.imaging.reuse.checks import NotReusable, require
 from worker.imaging.reuse.jpeg import bare_jpeg

@@ -14,8 +14,8 @@ from common.formats.header import FileBytes
 from common.formats.heif import HeifHeader
 from common.formats.heif_boxes import Properties, Span
 from common.formats.heif_tracks import read_track
-from worker.imaging.credit.fields import Credit
-from worker.imaging.credit.writing import avif_metadata
+from worker.imaging.metadata.credit import Credit
+from worker.imaging.metadata.write_credit import avif_metadata
 from worker.imaging.reuse.av1 import picture_units, stream_of
 from worker.imaging.reuse.checks import SPARE_BYTES, decoded, has_invisible_colours, require, shows
 

@@ -1,7 +1,8 @@
 """The Catalog in SQL: pages of images, their tags and folders, and what an owner has stored.
 
-A page is sorted by id, and each of its images passes every filter. To be quick in a large table, `page` reads through
-the one index that promises the fewest rows, and checks the other filters on those. The choice never changes the page.
+A page is sorted by id, or by the time taken (taken.py). Each of its images passes every filter. To be quick in a
+large table, `page` reads through the one index that promises the fewest rows, and checks the other filters on those.
+The choice never changes the page.
 """
 
 import json
@@ -29,8 +30,9 @@ from common.adapters.sql.images.rows import read_images, whole_images
 from common.adapters.sql.images.search import has_words, name_contains
 from common.adapters.sql.images.search_index import SearchIndex
 from common.adapters.sql.images.selection import candidate_ids
-from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TAGS
+from common.adapters.sql.images.tables import IMAGES, IN_TRASH, RENDITIONS, TAGS
 from common.adapters.sql.images.tags import is_any_rarer, stored_variants, tagged
+from common.adapters.sql.images.taken import Condition, DatedPages, ids_taken, taken_conditions
 from common.adapters.sql.images.trash_and_versions import IS_EARLIER, counted_tags, is_of, trash_page
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
@@ -71,7 +73,9 @@ class SqlCatalog:
         self._published = published
         self._index = SearchIndex(is_postgres=database.is_postgres)
 
-    async def page(self, wanted: ListFilter, *, before: UUID | None, limit: int) -> Sequence[Image]:
+    async def page(
+        self, wanted: ListFilter, *, before: UUID | None, limit: int, before_taken: str = ""
+    ) -> Sequence[Image]:
         # Jobs whose messages are published must be listed as `queued`, so those pending writes go first.
         await self._published.flush()
 
@@ -85,8 +89,8 @@ class SqlCatalog:
                 tag_variants=[await stored_variants(connection, tag, wanted.owner) for tag in wanted.tags],
                 is_narrow=wanted.key is not None or wanted.sha256 is not None,
             )
-            if wanted.trashed:
-                rows = await self._find_in_trash(connection, search)
+            if wanted.by_taken:
+                rows = await self._find_by_taken(connection, search, before_taken)
             else:
                 rows = await self._find(connection, search)
             return await _with_renditions(connection, rows)
@@ -153,7 +157,9 @@ class SqlCatalog:
             return await usage_of(connection, owner)
 
     async def _find(self, connection: AsyncConnection, search: _Search) -> Sequence[Row]:
-        """Returns the rows of the images on a page outside the trash."""
+        """Returns the rows of the images on a page that is sorted by id."""
+        if search.wanted.trashed:
+            return await self._find_in_trash(connection, search)
         if search.wanted.any_of:
             return await self._find_among(connection, search, _ids_with(search.wanted.any_of, search.wanted.owner))
         if search.wanted.public is False and not search.is_narrow:
@@ -165,11 +171,42 @@ class SqlCatalog:
         if not search.is_narrow and search.wanted.status in BACKLOG_STATUSES:
             return await self._find_in_backlog(connection, search, search.wanted.status)
         search = await self._narrow_by_text(connection, search)
+        if not search.is_narrow and (in_period := ids_taken(search.wanted)) is not None:
+            return await self._find_rare(connection, search, in_period)
 
         keys = await _keys_to_read(connection, search)
         if keys is None:
             return await self._find_by_id_or_tag(connection, search)
         return await self._find_by_key_prefix(connection, search, keys)
+
+    async def _find_by_taken(self, connection: AsyncConnection, search: _Search, before_taken: str) -> Sequence[Row]:
+        """Returns the rows of the dated images, and fills the page with undated ones."""
+        paging = search.paging
+        rows: list[Row] = []
+        if paging.before is None or before_taken:
+            rows += await self._find_dated(connection, search, before_taken)
+            paging = replace(paging, before=None, limit=paging.limit - len(rows))
+        if paging.limit and not (search.wanted.taken_from or search.wanted.taken_until):
+            undated = replace(search, paging=paging, conditions=[*search.conditions, _C.taken_at.is_(None)])
+            rows += await self._find(connection, undated)
+        return rows
+
+    async def _find_dated(self, connection: AsyncConnection, search: _Search, before_taken: str) -> Sequence[Row]:
+        wanted = search.wanted
+        pages = DatedPages(wanted, search.paging, before_taken, self._db.is_postgres)
+        conditions: list[Condition] = [
+            *search.conditions,
+            *_prefix_conditions(wanted),
+            *map(_has_one_of, search.tag_variants),
+        ]
+        conditions.append(IN_TRASH if wanted.trashed else _C.trashed_at.is_(None))
+        if search.is_narrow or wanted.trashed:
+            return await pages.sorted_rows(connection, conditions)
+
+        is_candidate = await self._index.narrow(connection, wanted, pages.in_order(), search.paging)
+        if is_candidate is not None:
+            return await pages.sorted_rows(connection, [is_candidate, *conditions])
+        return await pages.find(connection, conditions, search.tag_variants)
 
     async def _find_outside_window(self, connection: AsyncConnection, search: _Search) -> Sequence[Row] | None:
         """Reads a page from the next images that are outside their windows.
@@ -185,7 +222,7 @@ class SqlCatalog:
         return rows if is_whole_page else None
 
     async def _find_rare(self, connection: AsyncConnection, search: _Search, candidates: Select[Any]) -> Sequence[Row]:
-        """Reads a page of failed or just uploaded images, or of earlier versions.
+        """Reads a page of failed or just uploaded images, of earlier versions, or of those taken in a period.
 
         If there are many candidates, it first tries to fill the page from the next images.
         """
@@ -277,7 +314,7 @@ class SqlCatalog:
 
 def _plain_conditions(wanted: ListFilter, *, is_postgres: bool) -> list[ColumnElement[bool]]:
     """Returns the conditions that are the same whichever index is read."""
-    conditions = []
+    conditions = taken_conditions(wanted)
     if wanted.key is not None:
         conditions.append(_key_column(wanted) == wanted.key)
     if wanted.sha256 is not None:

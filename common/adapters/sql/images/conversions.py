@@ -7,6 +7,7 @@ from typing import Any
 from uuid import UUID
 
 from common.adapters.sql.columns import Row
+from common.adapters.sql.images.embedded_columns import embedded_columns, to_embedded
 from common.adapters.sql.images.joins import image_half
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.scheduler import PRIORITIES, URGENCIES, lane_name, lane_named
@@ -28,8 +29,9 @@ from common.domain.images.rendition import (
 )
 from common.domain.jobs.job import AttemptError, Check, Job, JobState
 
+_CONVERTED = ("names", "tags", "frames", "embedded")
 # The fields whose columns have the same name and need no conversion.
-_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name in IMAGES.c and name not in ("names", "tags", "frames")]
+_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name in IMAGES.c and name not in _CONVERTED]
 _OF_RENDITION = [field.name for field in fields(Rendition) if field.name in RENDITIONS.c and field.name != "asked_by"]
 _OF_JOB = ("created_at", "fence", "outages", "crashes", "is_retried", "repair_asked_at")
 _PLAIN_LABELS = [name for name in LABEL_NAMES if name not in ("tags", "metadata", "focus")]
@@ -49,6 +51,7 @@ def to_upload(row: Row) -> Upload:
         key_state=key_state_of(row),
         copy=_to_copy(row) if row["copy_checked_at"] else None,
         kept_placeholder=row["placeholder_color"] and (row["placeholder_color"], row["placeholder_thumbhash"]),
+        embedded=to_embedded(row),
         own_version=row["version"],
         changed_at=None if row["updated_at"] == row["created_at"] else row["updated_at"],
         **{name: row[name] for name in _OF_UPLOAD},
@@ -131,6 +134,8 @@ def new_image_row(image: Image) -> dict[str, Any]:
         **key_fields(image.key_state),
         **label_columns(image),
         **copy_columns(image.copy),
+        **embedded_columns(image.embedded),
+        "read_due_at": image.created_at if image.needs_reading else None,
     }
 
 

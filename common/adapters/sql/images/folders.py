@@ -135,10 +135,12 @@ def _is_image(image_id: ColumnElement[Any]) -> ColumnElement[bool]:
     return IMAGES.c.id == func.coalesce(image_id, image_id)
 
 
-def ids_under(owner: str, prefix: str) -> Select[Any]:
-    """Selects the images whose keys begin with a prefix that ends with a slash."""
+def ids_under(owner: str | None, prefix: str) -> Select[Any]:
+    """Selects the images whose keys begin with a prefix."""
     if _folder_of(prefix) == prefix:
-        return _IN_FOLDER.params(folders_of=owner, depth=prefix.count("/"), folder=prefix)
+        return _IN_FOLDER.params(
+            folders_of=_EVERYBODY if owner is None else owner, depth=prefix.count("/"), folder=prefix
+        )
     return _MATCHING.params(_range(owner, prefix))
 
 

@@ -14,7 +14,7 @@ _R = RENDITIONS.c
 _OTHER = RENDITIONS.alias("other")
 _SHARED_NAMES = {column.name: f"{column.name}_of_image" for column in IMAGES.c if column.name in _R}
 # These can take 100 kilobytes, so only one of an image's joined rows has them.
-LONG_COLUMNS = ("names", "tags", "metadata_json")
+LONG_COLUMNS = ("names", "tags", "metadata_json", "embedded")
 _ZERO = literal_column("0", Integer)
 _ONE = literal_column("1", Integer)
 
@@ -23,7 +23,7 @@ def select_jobs(renditions: FromClause = RENDITIONS, *, is_postgres: bool) -> Se
     """Selects renditions with their images and `has_others`, for `to_joined_job`.
 
     `renditions` is the table, or a subquery or CTE with all of its columns. Any further columns are selected too.
-    Only a first rendition comes with the image's names, tags and metadata.
+    Only a first rendition comes with the image's names, tags, metadata and embedded facts.
     """
     joined, image = join_image(renditions, is_postgres=is_postgres)
     is_first = renditions.c.id == renditions.c.image_id

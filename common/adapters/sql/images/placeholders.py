@@ -19,7 +19,7 @@ from common.adapters.sql.images.rows import selecting_image, telling_jobs
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.states import OF_IMAGE
 from common.domain.images.image import Image
-from common.domain.images.rendition import ImageStatus, Rendered
+from common.domain.images.rendition import ImageStatus, PictureFile
 from common.domain.jobs.job import Job
 from common.domain.processings.processing import parse
 from common.domain.sources.variant import shows_whole_picture
@@ -55,7 +55,7 @@ class PlaceholderLender:
                 return await self.lend_all({job.image_id: (is_whole, rendition.result)}, durable=True)
         return []
 
-    async def lend_all(self, pictures: Mapping[UUID, tuple[bool, Rendered]], *, durable: bool) -> list[Image]:
+    async def lend_all(self, pictures: Mapping[UUID, tuple[bool, PictureFile]], *, durable: bool) -> list[Image]:
         """Gives each image its picture's placeholder where it needs one, and returns the images that took it."""
         images: list[Image] = []
         waiting = set(pictures)
@@ -67,7 +67,7 @@ class PlaceholderLender:
             images += await self._db.run(partial(self._lend_to, image_id, pictures[image_id]), durable=durable)
         return images
 
-    def _lend_to_free(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> Steps[tuple[set[UUID], list[Image]]]:
+    def _lend_to_free(self, pictures: Mapping[UUID, tuple[bool, PictureFile]]) -> Steps[tuple[set[UUID], list[Image]]]:
         """Returns the ids of the images that nobody else had locked, and those of them that took a placeholder."""
         free_ids = {row["id"] for row in (yield self._locking_free, {"of_images": list(pictures)})}
         images: list[Image] = []
@@ -75,7 +75,7 @@ class PlaceholderLender:
             images += yield from self._lend_to(image_id, pictures[image_id])
         return free_ids, images
 
-    def _lend_to(self, image_id: UUID, lent: tuple[bool, Rendered]) -> Steps[list[Image]]:
+    def _lend_to(self, image_id: UUID, lent: tuple[bool, PictureFile]) -> Steps[list[Image]]:
         is_whole, picture = lent
         image = {"of_image": image_id}
         placeholder = placeholder_columns(picture.color, picture.thumbhash, is_final=is_whole)

@@ -1,4 +1,4 @@
-"""The conditions that find text in an image's name and labels, compared as `compared_name` or `searched_form`.
+"""The conditions that find text in an image's names and texts, compared as `compared_name` or `searched_form`.
 
 search_index.py can't narrow every search, so their cost for each row matters. A change of either form needs a migration
 of `image_texts`. Text in ASCII takes a shorter way: normalizing is slow on PostgreSQL, and on SQLite it calls Python,
@@ -54,12 +54,12 @@ def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]
     Parsing JSON is slow, so it is only done for rows whose stored text may contain the words.
     """
     words = [part for word in words for part in searched_words(word)]
-    searched = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres))
+    searched = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres), _C.embedded)
     metadata: ColumnElement[str] = _C.metadata_json
     if not is_postgres:
         # Reading its JSON costs less than passing all of it to Python.
         metadata = case((~_is_ascii(metadata, is_postgres=False), _alt(is_postgres=False)), else_=metadata)
-    stored = _joined(_C.filename, _ANY_KEY, _C.tags, metadata)
+    stored = _joined(_C.filename, _ANY_KEY, _C.tags, metadata, _C.embedded)
     contains = _contains_on_postgres if is_postgres else _contains_on_sqlite
     return case((contains(stored, [*map(_stored_part, words)]), contains(searched, words)), else_=false())
 

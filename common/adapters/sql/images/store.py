@@ -53,7 +53,7 @@ from common.domain.images.deletion import DeletedImage, Deletion
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey, Image, Upload
 from common.domain.images.key_request import KeyRequest
-from common.domain.images.rendition import Rendered
+from common.domain.images.rendition import PictureFile
 from common.domain.jobs.job import Job
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
 from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot
@@ -143,7 +143,7 @@ class SqlImageStore:
         """Stores a source's copy if its key is free, and returns whether it did."""
         return await self._copies.add(image)
 
-    async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> list[Image]:
+    async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, PictureFile]]) -> list[Image]:
         """Gives images the placeholders of their variants. See `ImageStore.lend_placeholders`.
 
         `pictures` maps an image's id to a pair: whether the variant shows the whole picture, and the variant.

@@ -76,6 +76,12 @@ class ImageRow(SQLModel, table=True):
     placeholder_thumbhash: str | None = Field(sa_type=Text)
     placeholder_is_final: bool | None
 
+    # What the file says about itself. `embedded` is null until that was read, and embedded_columns.py has its form.
+    # From `read_due_at` on, a worker should read the file.
+    embedded: str | None = Field(sa_type=Text)
+    taken_at: str | None = Field(sa_type=Text)
+    read_due_at: datetime | None = Field(sa_type=UtcDateTime)
+
     # A copy of a source's file. With `by_source`, it counts for no quota. A retired copy has no validator.
     by_source: bool
     copy_validator: str | None = Field(sa_type=Text)

@@ -31,13 +31,13 @@ def other_key(*, is_postgres: bool) -> ColumnElement[str]:
 
 def trashed_with(image_id: UUID) -> Select[Any]:
     """Finds the earlier versions that went to the trash with an image, the oldest first."""
-    return select(IMAGES).where(WENT_ALONG, _C.trashed_with == image_id).order_by(_unindexed(_C.id))
+    return select(IMAGES).where(WENT_ALONG, _C.trashed_with == image_id).order_by(unindexed_value(_C.id))
 
 
 def trash_page(paging: Paging, *, is_postgres: bool) -> Select[Any]:
     """Takes the parameters of `paging`."""
     rows = select(IMAGES).where(IN_TRASH, is_of(paging.owner, is_postgres=is_postgres))
-    return paging.order.applied(rows, _unindexed(_C.id)).limit(written_out(paging.limit))
+    return paging.order.applied(rows, unindexed_value(_C.id)).limit(written_out(paging.limit))
 
 
 def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: bool, is_postgres: bool) -> Select[Any]:
@@ -88,7 +88,7 @@ def is_of(owner: str | None, *, is_postgres: bool) -> ColumnElement[bool]:
 
     SQLite would always read the owner's.
     """
-    return true() if owner is None else (_C.owner if is_postgres else _unindexed(_C.owner)) == owner
+    return true() if owner is None else (_C.owner if is_postgres else unindexed_value(_C.owner)) == owner
 
 
 def is_owned_by(owner: str | ColumnElement[str]) -> ColumnElement[bool]:
@@ -96,6 +96,6 @@ def is_owned_by(owner: str | ColumnElement[str]) -> ColumnElement[bool]:
     return _C.owner.concat("") == owner
 
 
-def _unindexed(column: ColumnElement[Any]) -> ColumnElement[Any]:
+def unindexed_value(column: ColumnElement[Any]) -> ColumnElement[Any]:
     """The same value, in an expression that no index has."""
     return func.coalesce(column, column)

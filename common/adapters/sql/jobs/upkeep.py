@@ -21,6 +21,7 @@ from common.adapters.sql.events.tables import DELIVERIES, EVENTS, WEBHOOKS
 from common.adapters.sql.events.webhooks import is_active, select_due_webhooks
 from common.adapters.sql.images.conversions import to_joined_job, to_upload
 from common.adapters.sql.images.deletions import earliest_deletion
+from common.adapters.sql.images.embedded import earliest_reading
 from common.adapters.sql.images.joins import select_jobs
 from common.adapters.sql.images.rows import mark_rows_deleted
 from common.adapters.sql.images.search_index import select_index
@@ -204,6 +205,7 @@ class SqlUpkeep:
             DueWork.WAITING: lowest_turn().is_not(None),
             DueWork.DELIVERIES: select_due_webhooks(self._db).exists(),
             DueWork.ERASURES: select(ERASURES).exists(),
+            DueWork.FILES: earliest_reading() <= self._db.current_time(),
         }
         columns: list[ColumnElement[Any]] = [condition.label(kind.value) for kind, condition in conditions.items()]
         return self._db.prepared(select(*columns))

@@ -1,6 +1,6 @@
 """Puts a credit into an encoded file: as XMP, which search engines read, and as EXIF, which file managers show.
 
-EXIF has only authors and notice, in UTF-8. reading.py names the sources.
+EXIF has only authors and notice, in UTF-8. common/formats/metadata_blocks.py names the sources.
 """
 
 import struct
@@ -8,12 +8,20 @@ from html import escape
 
 from common.formats import Format, Size, jxl
 from common.formats.exif import PREFIX
+from common.formats.metadata_blocks import XMP_IN_GIF, XMP_IN_JPEG, XMP_IN_PNG, XMP_TAG
 from common.formats.png import chunk_of
 from common.formats.webp import riff_chunk
-from worker.imaging.credit.fields import ARTIST, COPYRIGHT, DUBLIN_CORE, PLUS, RDF, XMP_TAG, XMP_TEXTS, Credit
-from worker.imaging.credit.reading import XMP_IN_GIF, XMP_IN_JPEG, XMP_IN_PNG
 from worker.imaging.encoding.profile_tag import extended_webp, split_webp
+from worker.imaging.metadata.credit import Credit
+from worker.imaging.metadata.exif import ARTIST, COPYRIGHT
+from worker.imaging.metadata.xmp import DUBLIN_CORE, IPTC_EXTENSION, PHOTOSHOP, PLUS, RDF, RIGHTS
 
+# The prefix, namespace and name of each simple text in XMP, by its field in Credit.
+_XMP_TEXTS = {
+    "line": ("photoshop", PHOTOSHOP, "Credit"),
+    "licence": ("xmpRights", RIGHTS, "WebStatement"),
+    "source_type": ("Iptc4xmpExt", IPTC_EXTENSION, "DigitalSourceType"),
+}
 _EMPTY_TIFF = b"MM\0*\0\0\0\x08" + bytes(6)
 _BYTES = 1
 _TEXT = 2
@@ -68,7 +76,7 @@ def _xmp(credit: Credit) -> bytes:
     notice = credit.notice and f'<rdf:li xml:lang="x-default">{escape(credit.notice, quote=False)}</rdf:li>'
     texts = "".join(
         f'<{prefix}:{name} xmlns:{prefix}="{namespace}">{escape(text, quote=False)}</{prefix}:{name}>'
-        for field, (prefix, namespace, name) in XMP_TEXTS.items()
+        for field, (prefix, namespace, name) in _XMP_TEXTS.items()
         if (text := getattr(credit, field))
     )
     licensors = "".join(

@@ -1,0 +1,91 @@
+"""The EmbeddedStore in SQL.
+
+locks.py says why a batch takes the images that are free, and then waits for each other one alone.
+"""
+
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta
+from functools import partial
+from uuid import UUID
+
+from sqlalchemy import ColumnElement, Select, Update, bindparam, select, text, update
+
+from common.adapters.sql.connections.database import Database
+from common.adapters.sql.connections.prepared import Steps
+from common.adapters.sql.images.conversions import to_upload
+from common.adapters.sql.images.embedded_columns import embedded_columns
+from common.adapters.sql.images.locks import locking_free
+from common.adapters.sql.images.paging import written_out
+from common.adapters.sql.images.rare_images import is_among
+from common.adapters.sql.images.rows import telling_jobs
+from common.adapters.sql.images.tables import IMAGES
+from common.adapters.sql.index_order import InIndexOrder
+from common.adapters.sql.jobs.states import OF_IMAGE
+from common.domain.images.embedded import Embedded
+from common.domain.images.image import Original
+
+_C = IMAGES.c
+# The condition of the index `images_read_due`.
+_IS_REQUESTED = text("read_due_at IS NOT NULL AND NOT deleted")
+_EARLIEST_FIRST = select(_C.id).select_from(InIndexOrder(IMAGES)).where(_IS_REQUESTED).order_by(_C.read_due_at)
+_IS_UNREAD = _C.embedded.is_(None) & ~_C.deleted
+
+
+def earliest_reading() -> ColumnElement[datetime]:
+    """Returns the time from which `take_due` finds a file."""
+    return _EARLIEST_FIRST.with_only_columns(_C.read_due_at).limit(written_out(1)).scalar_subquery()
+
+
+class SqlEmbeddedStore:
+    def __init__(self, database: Database) -> None:
+        self._db = database
+        recording = update(IMAGES).where(_C.id == OF_IMAGE, _IS_UNREAD).values(version=_C.version + 1, read_due_at=None)
+        self._recording = database.prepared(recording.returning(_C.id))
+        self._telling_jobs = database.prepared(telling_jobs(database))
+        image_ids = bindparam("of_images", type_=_C.id.type, expanding=True)
+        self._locking_free = database.prepared(locking_free(select(_C.id).where(_C.id.in_(image_ids))))
+
+    async def record(self, found: Mapping[UUID, Embedded]) -> list[UUID]:
+        changed_ids: list[UUID] = []
+        if len(found) > 1:
+            changed_ids += await self._db.run(partial(self._record_free, found), durable=False)
+        for image_id in sorted(found.keys() - changed_ids):
+            changed_ids += await self._db.run(partial(self._record, image_id, found[image_id]), durable=False)
+        return changed_ids
+
+    async def request(self, image_ids: Collection[UUID]) -> None:
+        requesting = update(IMAGES).where(_IS_UNREAD, _C.read_due_at.is_(None))
+        requesting = requesting.values(read_due_at=self._db.current_time()).returning(_C.id)
+        free = self._among_free(requesting, select(_C.id).where(_C.id.in_(image_ids)))
+        changed_ids = set((await self._db.execute(free)).scalars())
+        for image_id in sorted(set(image_ids) - changed_ids):
+            await self._db.execute(requesting.where(_C.id == image_id))
+
+    async def requested(self, image_ids: Collection[UUID]) -> set[UUID]:
+        rows = await self._db.execute(select(_C.id, _C.read_due_at).where(_C.id.in_(image_ids), ~_C.deleted))
+        return {row.id for row in rows if row.read_due_at}
+
+    async def take_due(self, limit: int, hold: timedelta) -> list[Original]:
+        due = _EARLIEST_FIRST.where(_C.read_due_at <= self._db.current_time()).limit(written_out(limit))
+        holding = update(IMAGES).values(read_due_at=self._db.after(hold)).returning(IMAGES)
+        rows = await self._db.execute(self._among_free(holding, due))
+        return [to_upload(row).original for row in rows.mappings()]
+
+    async def give_up(self, image_id: UUID) -> None:
+        await self._db.execute(update(IMAGES).where(_C.id == image_id).values(read_due_at=None))
+
+    def _among_free(self, change: Update, ids: Select[tuple[UUID]]) -> Update:
+        return change.where(is_among(locking_free(ids), is_postgres=self._db.is_postgres))
+
+    def _record_free(self, found: Mapping[UUID, Embedded]) -> Steps[list[UUID]]:
+        changed_ids: list[UUID] = []
+        for row in (yield self._locking_free, {"of_images": list(found)}):
+            changed_ids += yield from self._record(row["id"], found[row["id"]])
+        return changed_ids
+
+    def _record(self, image_id: UUID, embedded: Embedded) -> Steps[list[UUID]]:
+        image = {"of_image": image_id}
+        if not (yield self._recording, image | embedded_columns(embedded)):
+            return []
+        yield self._telling_jobs, image
+        return [image_id]

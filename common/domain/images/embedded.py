@@ -1,0 +1,91 @@
+"""An image's *embedded* facts are what its file says about itself: a caption, keywords, names, and a date.
+
+They are facts of the file, so nobody edits them. Only those who may see the image's JSON get them.
+"""
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime
+
+# In characters. Even with four bytes for each, all of them together fit into the reply to a render call.
+LONGEST_TITLE = 500
+LONGEST_CAPTION = 5000
+LONGEST_CREATOR = 1000
+LONGEST_CREDIT = 1000
+LONGEST_COPYRIGHT = 2000
+LONGEST_KEYWORD = 200
+MAX_KEYWORDS = 300
+MAX_KEYWORD_CHARACTERS = 5000
+
+_LINE_BREAK = re.compile("\r\n?")
+_NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufeff\ufffe\uffff]+")
+_TAKEN_AT = re.compile(r"\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d([+-]\d\d:\d\d)?)?", re.ASCII)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Embedded:
+    """A field is empty if the file lacks it.
+
+    Attributes:
+        creator: The names of the people who made the picture, with "; " between them.
+        credit: The credit line, which usually names an agency.
+        taken_at: The camera's local time, as `2024-05-01T14:03:22+02:00`. It ends early if the file lacks the offset or
+            the time. Such texts sort by local time.
+    """
+
+    title: str = ""
+    caption: str = ""
+    keywords: tuple[str, ...] = ()
+    creator: str = ""
+    credit: str = ""
+    copyright: str = ""
+    taken_at: str = ""
+
+    def tidied(self) -> "Embedded":
+        """Returns the facts within their limits, and without an impossible date.
+
+        No text has a control character then, except for line breaks. A keyword has none of those either.
+        """
+        return Embedded(
+            title=tidy(self.title, LONGEST_TITLE),
+            caption=tidy(self.caption, LONGEST_CAPTION),
+            keywords=_tidy_keywords(self.keywords),
+            creator=tidy(self.creator, LONGEST_CREATOR),
+            credit=tidy(self.credit, LONGEST_CREDIT),
+            copyright=tidy(self.copyright, LONGEST_COPYRIGHT),
+            taken_at=self.taken_at if is_taken_at(self.taken_at) else "",
+        )
+
+
+NOTHING_EMBEDDED = Embedded()
+
+
+def tidy(text: str, longest: int | None = None) -> str:
+    """Returns a file's text without control characters. Cameras fill unused fields with spaces or zeros."""
+    return _NO_TEXT.sub(" ", _LINE_BREAK.sub("\n", text)).strip()[:longest].rstrip()
+
+
+def is_taken_at(text: str) -> bool:
+    """Whether the text has the form of `Embedded.taken_at`, and names a time that exists."""
+    if not _TAKEN_AT.fullmatch(text):
+        return False
+    try:
+        datetime.fromisoformat(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _tidy_keywords(keywords: Iterable[str]) -> tuple[str, ...]:
+    kept: dict[str, None] = {}
+    characters = 0
+    for given in keywords:
+        keyword = tidy(given, LONGEST_KEYWORD).replace("\n", " ")
+        if not keyword or keyword in kept:
+            continue
+        characters += len(keyword)
+        if len(kept) == MAX_KEYWORDS or characters > MAX_KEYWORD_CHARACTERS:
+            break
+        kept[keyword] = None
+    return tuple(kept)

@@ -1,0 +1,207 @@
+"""Finds the blocks of XMP, IPTC and EXIF in a file of each format.
+
+The gateway only asks whether there is one. Only a render process unpacks and parses them (worker/imaging/metadata/).
+
+Sources: XMP, part 3, chapter 1; PNG, 11.3; RFC 9649, 2.7; ISO/IEC 23008-12, annex A.
+"""
+
+import zlib
+from collections.abc import Callable, Iterator
+from enum import Enum, auto
+from functools import partial
+from typing import NamedTuple
+
+from common.errors import UnsupportedMedia
+from common.formats import Format, jxl
+from common.formats.exif import PREFIX
+from common.formats.header import FileBytes
+from common.formats.heif_boxes import Span, inside_meta, item_extents, kinds
+from common.formats.jpeg import SCAN, find_marker
+from common.formats.tiff_directory import Directory
+
+XMP_IN_JPEG = b"http://ns.adobe.com/xap/1.0/\0"
+XMP_IN_PNG = b"XML:com.adobe.xmp"
+XMP_IN_GIF = b"!\xff\x0bXMP DataXMP"
+XMP_TAG = 700
+_LONGEST_BLOCK_BYTES = 4 << 20
+_LONGEST_PNG_KEYWORD = 80
+_SEARCHED_BYTES = 64 << 10
+_IPTC_TAG = 33723
+_PHOTOSHOP_TAG = 34377
+
+
+class BlockKind(Enum):
+    """What a block contains. The last four are a PNG's plain texts. If blocks disagree, the earlier kind counts."""
+
+    XMP = auto()
+    IPTC = auto()
+    EXIF = auto()
+    TITLE = auto()
+    DESCRIPTION = auto()
+    AUTHOR = auto()
+    COPYRIGHT = auto()
+
+
+class Block(NamedTuple):
+    """`read` returns the block's bytes. It raises UnsupportedMedia, ValueError or zlib.error if they are damaged."""
+
+    kind: BlockKind
+    read: Callable[[], bytes]
+
+
+def blocks_in(file: FileBytes) -> Iterator[Block]:
+    """Yields the file's blocks, and raises UnsupportedMedia where its structure is damaged."""
+    if file.kind in _FINDERS:
+        yield from _FINDERS[file.kind](file)
+
+
+def can_have_metadata(kind: Format) -> bool:
+    return kind in _FINDERS
+
+
+def has_metadata(file: FileBytes) -> bool:
+    try:
+        return next(blocks_in(file), None) is not None
+    except UnsupportedMedia:
+        return False
+
+
+_JPEG_STARTS = {PREFIX: BlockKind.EXIF, XMP_IN_JPEG: BlockKind.XMP, b"Photoshop 3.0\0": BlockKind.IPTC}
+
+
+def _of_jpeg(file: FileBytes) -> Iterator[Block]:
+    at = 2
+    while (marker := find_marker(file.content, at)) and marker[0] != SCAN:
+        (length,) = file.unpack(">H", marker[1])
+        body = marker[1] + 2
+        at = marker[1] + length
+        head = file.content[body : min(at, body + len(XMP_IN_JPEG))]
+        for start, kind in _JPEG_STARTS.items():
+            if head.startswith(start):
+                yield Block(kind, partial(_between, file, body + len(start), at))
+
+
+_PNG_TEXTS = {
+    XMP_IN_PNG.lower(): BlockKind.XMP,
+    b"title": BlockKind.TITLE,
+    b"description": BlockKind.DESCRIPTION,
+    b"author": BlockKind.AUTHOR,
+    b"artist": BlockKind.AUTHOR,
+    b"copyright": BlockKind.COPYRIGHT,
+}
+# ImageMagick and GIMP write these: a name, a length, and the bytes in hexadecimal.
+_PNG_PROFILES = {
+    b"raw profile type exif": BlockKind.EXIF,
+    b"raw profile type app1": BlockKind.EXIF,
+    b"raw profile type xmp": BlockKind.XMP,
+    b"raw profile type iptc": BlockKind.IPTC,
+    b"raw profile type 8bim": BlockKind.IPTC,
+}
+
+
+def _of_png(file: FileBytes) -> Iterator[Block]:
+    at = 8
+    while at < file.size:
+        length, name = file.unpack(">I4s", at)
+        if name == b"eXIf":
+            yield Block(BlockKind.EXIF, partial(file.take, at + 8, length))
+        elif name in (b"tEXt", b"zTXt", b"iTXt"):
+            keyword = file.take(at + 8, min(length, _LONGEST_PNG_KEYWORD)).partition(b"\0")[0].lower()
+            if keyword in _PNG_TEXTS:
+                yield Block(_PNG_TEXTS[keyword], partial(_png_text, file, at))
+            elif keyword in _PNG_PROFILES:
+                yield Block(_PNG_PROFILES[keyword], partial(_png_profile, file, at))
+        at += length + 12
+
+
+def _png_text(file: FileBytes, chunk_at: int) -> bytes:
+    length, name = file.unpack(">I4s", chunk_at)
+    rest = file.take(chunk_at + 8, length).partition(b"\0")[2]
+    if name == b"tEXt":
+        return rest
+    text = rest[1:] if name == b"zTXt" else rest[2:].split(b"\0", 2)[-1]
+    is_compressed = name == b"zTXt" or rest[:1] == b"\1"
+    return zlib.decompressobj().decompress(text, _LONGEST_BLOCK_BYTES) if is_compressed else text
+
+
+def _png_profile(file: FileBytes, chunk_at: int) -> bytes:
+    digits = _png_text(file, chunk_at).split(None, 2)[2:]
+    return bytes.fromhex(b"".join(digits).decode())
+
+
+def _of_webp(file: FileBytes) -> Iterator[Block]:
+    at = 12
+    while at < file.size:
+        name, length = file.unpack("<4sI", at)
+        if name in (b"EXIF", b"XMP "):
+            yield Block(BlockKind.EXIF if name == b"EXIF" else BlockKind.XMP, partial(file.take, at + 8, length))
+        at += 8 + length + length % 2
+
+
+def _of_gif(file: FileBytes) -> Iterator[Block]:
+    for start in range(0, file.size, _SEARCHED_BYTES):
+        file.spend(100)
+        found = file.content[start : start + _SEARCHED_BYTES + len(XMP_IN_GIF)].find(XMP_IN_GIF)
+        if found >= 0:
+            yield Block(BlockKind.XMP, partial(_gif_packet, file, start + found + len(XMP_IN_GIF)))
+            return
+
+
+def _gif_packet(file: FileBytes, start: int) -> bytes:
+    return _between(file, start, start + _LONGEST_BLOCK_BYTES).partition(b"\1")[0]
+
+
+def _of_tiff(file: FileBytes) -> Iterator[Block]:
+    """Also takes the raw files that are built like a TIFF, which most are."""
+    if file.take(0, 2) not in (b"II", b"MM"):
+        return
+    directory = Directory(file)
+    yield Block(BlockKind.EXIF, partial(_between, file, 0, file.size))
+    for kind, tag in ((BlockKind.XMP, XMP_TAG), (BlockKind.IPTC, _IPTC_TAG), (BlockKind.IPTC, _PHOTOSHOP_TAG)):
+        if tag in directory:
+            yield Block(kind, partial(directory.content, tag, _LONGEST_BLOCK_BYTES))
+
+
+def _of_heif(file: FileBytes) -> Iterator[Block]:
+    boxes = inside_meta(Span(file, 0, file.size))
+    if b"iloc" not in boxes or b"iinf" not in boxes:
+        return
+    items = [(item, kind) for item, kind in kinds(boxes[b"iinf"]) if kind in (b"Exif", b"mime")]
+    extents = dict(item_extents(boxes[b"iloc"], boxes.get(b"idat"))) if items else {}
+    for item, kind in items:
+        parts = extents.get(item, ())
+        if sum(abs(end - start) for start, end in parts) <= _LONGEST_BLOCK_BYTES:
+            yield _in_box(file, parts, is_exif=kind == b"Exif")
+
+
+def _of_jxl(file: FileBytes) -> Iterator[Block]:
+    """Skips the boxes that `cjxl` has compressed with Brotli."""
+    for name, start, end in jxl.boxes(file):
+        if name in (b"Exif", b"xml ") and end - start <= _LONGEST_BLOCK_BYTES:
+            yield _in_box(file, ((start, end),), is_exif=name == b"Exif")
+
+
+def _in_box(file: FileBytes, parts: tuple[tuple[int, int], ...], *, is_exif: bool) -> Block:
+    def read() -> bytes:
+        block = b"".join(_between(file, start, end) for start, end in parts)
+        # EXIF begins with the number of bytes to skip.
+        return block[4 + int.from_bytes(block[:4]) :] if is_exif else block
+
+    return Block(BlockKind.EXIF if is_exif else BlockKind.XMP, read)
+
+
+def _between(file: FileBytes, start: int, end: int) -> bytes:
+    return file.content[start:end]
+
+
+_FINDERS: dict[Format, Callable[[FileBytes], Iterator[Block]]] = {
+    Format.JPEG: _of_jpeg,
+    Format.PNG: _of_png,
+    Format.WEBP: _of_webp,
+    Format.GIF: _of_gif,
+    Format.TIFF: _of_tiff,
+    Format.RAW: _of_tiff,
+    Format.HEIC: _of_heif,
+    Format.AVIF: _of_heif,
+    Format.JXL: _of_jxl,
+}

@@ -1,0 +1,18 @@
+"""Store what was read in images' files, and tell their readers."""
+
+from collections.abc import Mapping
+from uuid import UUID
+
+from common.domain.images.embedded import Embedded
+from common.ports import Ports
+from common.usecases.announce import announce_images
+
+_AT_ONCE = 100
+
+
+async def record_embedded(ports: Ports, found: Mapping[UUID, Embedded]) -> None:
+    """Raises Unavailable."""
+    items = list(found.items())
+    for start in range(0, len(items), _AT_ONCE):
+        if changed_ids := await ports.embedded.record(dict(items[start : start + _AT_ONCE])):
+            await announce_images(ports, await ports.catalog.images_by_id(changed_ids))

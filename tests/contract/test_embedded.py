@@ -1,0 +1,197 @@
+"""Embedded facts in the database: recording them, the files that wait, and the lists that go by them."""
+
+import random
+from datetime import date, timedelta
+
+import pytest
+
+from common.adapters.sql.images import rare_images, search_index, taken
+from common.domain.images.change import Change
+from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
+from common.domain.images.rendition import ImageStatus
+from common.ports.catalog import ListFilter
+from common.ports.upkeep import DueWork
+from tests.contract.keyed_images import COPY, add
+from tests.contract.labelled_images import IMAGES, listed
+from tests.support.gateway import ALICE
+from tests.support.image_stores import HOUR, RESULT
+
+FACTS = Embedded(
+    title="Harbour",
+    caption='Boats & "nets"\nin Łódź',
+    keywords=("sea", "night sky"),
+    creator="Zoë 山田",
+    credit="Agency",
+    copyright="© 100%",
+    taken_at="2024-05-01T06:03:22+02:00",
+)
+
+
+async def with_facts(images, embedded, **fields):
+    image = await add(images, "1", "resize:10", **{"key": None} | fields)
+    await images.ports["embedded"].record({image.id: embedded})
+    return image.id
+
+
+@pytest.mark.parametrize(
+    "embedded", [FACTS, NOTHING_EMBEDDED, Embedded(keywords=("a",)), Embedded(taken_at="1969-07-20")]
+)
+async def test_facts_are_recorded_once_with_a_new_version(images, embedded):
+    store = images.ports["embedded"]
+    first, second = [await add(images, "1", "resize:10", key=None) for _ in range(2)]
+    claimed = await images.claim(first.id, HOUR)
+    assert claimed.reads_embedded
+
+    assert await store.record({first.id: embedded}) == [first.id]
+    assert await store.record({first.id: Embedded(title="other"), second.id: embedded}) == [second.id]
+
+    ended = await images.complete(claimed.id, claimed.fence, RESULT)
+    assert ended.job.image.embedded == embedded
+    assert not ended.job.reads_embedded
+    stored = await images.get(second.id)
+    assert (stored.embedded, stored.version) == (embedded, second.version + 1)
+
+
+async def test_only_a_file_that_nothing_renders_waits_to_be_read(images):
+    store = images.ports["embedded"]
+    await add(images, "1", "resize:10", key=None)
+    await add(images, "2", key=None, embedded=NOTHING_EMBEDDED)
+    await add(images, "3", copy=COPY)
+    assert DueWork.FILES not in await images.due_work()
+    waiting = await add(images, "4", key=None)
+
+    assert DueWork.FILES in await images.due_work()
+    assert await store.take_due(10, timedelta(0)) == [waiting.original]
+    assert await store.take_due(10, HOUR) == [waiting.original]
+    assert await store.take_due(10, HOUR) == []
+    assert DueWork.FILES not in await images.due_work()
+    assert await store.requested([waiting.id]) == {waiting.id}
+
+
+async def test_a_request_ends_with_its_facts_its_image_or_giving_up(images):
+    store = images.ports["embedded"]
+    ids = [(await add(images, "1", "resize:10", key=None)).id for _ in range(4)]
+    await store.request(ids)
+
+    await store.record({ids[0]: FACTS})
+    await images.mark_deleted(ids[1], None, HOUR)
+    await store.give_up(ids[2])
+
+    assert await store.requested(ids) == {ids[3]}
+    assert [each.id for each in await store.take_due(10, HOUR)] == [ids[3]]
+    await store.request(ids)
+    assert [each.id for each in await store.take_due(10, HOUR)] == [ids[2]]
+
+
+async def test_a_search_finds_each_text_and_nothing_across_two(world):
+    one = await with_facts(world.images, FACTS)
+    await with_facts(world.images, FACTS, owner="bob")
+    await with_facts(world.images, NOTHING_EMBEDDED)
+
+    for q in ("harbour", '"nets"', "lodz", "night sky", "zoe", "山田", "agency", "100%", "sea boats"):
+        assert await listed(world, q=q) == [one], q
+    for q in ("harbourboats", "seanight", "caption", "2024", "sea lake"):
+        assert await listed(world, q=q) == [], q
+
+
+async def test_days_and_the_order_go_by_the_local_time(world):
+    times = ["2024-05-31T23:59:59-11:00", "", "2024-05-01", "2024-06-01T00:00:00+14:00", "2024-04-30T23:00:00", ""]
+    may_end, undated, may_start, june, april, newer_undated = [
+        await with_facts(world.images, Embedded(taken_at=each)) for each in times
+    ]
+
+    for limit in (1, 4, 5):
+        assert await listed(world, order="taken", limit=limit) == [
+            june,
+            may_end,
+            may_start,
+            april,
+            newer_undated,
+            undated,
+        ]
+    may = {"taken_from": "2024-05-01", "taken_until": "2024-05-31", "limit": 1}
+    assert await listed(world, order="taken", **may) == [may_end, may_start]
+    assert await listed(world, **may) == [may_start, may_end]
+    assert await listed(world, taken_until="2024-04-30") == [april]
+
+
+async def test_wrong_days_and_cursors_of_another_order_are_refused(world):
+    for _ in range(2):
+        await with_facts(world.images, FACTS)
+    cursor = (await world.http.get(IMAGES, params={"limit": 1}, headers=ALICE)).json()["next_cursor"]
+
+    for query in (
+        {"taken_from": "2024-05"},
+        {"taken_from": "2024-05-02", "taken_until": "2024-05-01"},
+        {"order": "taken", "cursor": cursor},
+        {"taken_from": "2024-05-01", "cursor": cursor},
+    ):
+        assert (await world.http.get(IMAGES, params=query, headers=ALICE)).status_code == 422, query
+
+
+def matches(image, wanted):
+    day = image.embedded.taken_at[:10]
+    return (
+        wanted.owner in (None, image.owner)
+        and wanted.trashed == image.is_trashed
+        and wanted.status in (None, image.status)
+        and set(wanted.tags) <= set(image.tags)
+        and image.own_key.startswith(wanted.key_prefix or "")
+        and wanted.key in (None, image.own_key)
+        and set(wanted.words) <= set(image.embedded.keywords)
+        and (not wanted.taken_from or str(wanted.taken_from) <= day)
+        and (not wanted.taken_until or "" < day <= str(wanted.taken_until))
+    )
+
+
+def random_filter(chance):
+    choices = {
+        "owner": ["alice", "bob"],
+        "trashed": [True, False, False],
+        "status": [ImageStatus.UPLOADED, ImageStatus.PROCESSING],
+        "tags": [("red",), ("red", "big")],
+        "key_prefix": ["a/", "a/1", "b"],
+        "key": ["a/3", None, None],
+        "words": [("boat",), ("boat", "lake")],
+        "taken_from": [date(2024, 5, 2), date(2024, 5, 4)],
+        "taken_until": [date(2024, 5, 4)],
+    }
+    chosen = {name: chance.choice(values) for name, values in choices.items() if chance.random() < 0.25}
+    return ListFilter(**chosen, by_taken=chance.random() < 0.8)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("few", [3, 5000])
+async def test_every_index_gives_the_same_pages(images, monkeypatch, few):
+    monkeypatch.setattr(rare_images, "MAX_RARE_ROWS", few)
+    monkeypatch.setattr(taken, "NEXT_IMAGES", few)
+    monkeypatch.setattr(search_index, "SAMPLE", few)
+    chance = random.Random(few)
+    library = []
+    for number in range(50):
+        day = f"2024-05-0{chance.randint(1, 5)}"
+        facts = Embedded(
+            keywords=tuple(chance.sample(["boat", "lake", "hill"], 2)),
+            taken_at=chance.choice(["", day, f"{day}T10:00:00", f"{day}T23:00:00-05:00"]),
+        )
+        labels = {"key": f"{chance.choice('ab')}/{number}", "tags": tuple(chance.sample(["red", "big", "old"], 2))}
+        image_id = await with_facts(images, facts, owner=chance.choice(["alice", "bob"]), **labels)
+        if chance.random() < 0.3:
+            await images.claim(image_id, HOUR)
+        if chance.random() < 0.2:
+            await images.change(image_id, None, Change(trashed=True))
+        library.append(await images.get(image_id))
+
+    for _ in range(80):
+        wanted = random_filter(chance)
+        expected = sorted(
+            (image for image in library if matches(image, wanted)),
+            key=lambda image, wanted=wanted: (image.embedded.taken_at if wanted.by_taken else "", image.id),
+            reverse=True,
+        )
+        found = []
+        position = {"before": None}
+        while page := await images.page(wanted, limit=7, **position):
+            found += page
+            position = {"before": page[-1].id, "before_taken": page[-1].embedded.taken_at if wanted.by_taken else ""}
+        assert [each.id for each in found] == [each.id for each in expected], wanted
