@@ -32,6 +32,7 @@ nav:
       - Import a collection: guides/import.md
       - Export your pictures: guides/export.md
       - Tags and keys: guides/tags.md
+      - Captions and dates: guides/captions.md
   - Show pictures:
       - By path: guides/sources.md
       - A picture is slow or wrong: guides/slow.md

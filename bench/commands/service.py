@@ -15,7 +15,7 @@ from bench import pipeline as pipelines
 from bench import server as one_server
 from bench import simulation as simulations
 from bench.commands import Out
-from bench.size import audit, backlog, job_lists, library, migration, update
+from bench.size import audit, backlog, captions, job_lists, library, migration, update
 from bench.spike import report as spikes
 from bench.spike.targets import Kind, System
 
@@ -33,6 +33,7 @@ class PipelinePart(StrEnum):
 class Subject(StrEnum):
     AUDIT = "audit"
     BACKLOG = "backlog"
+    CAPTIONS = "captions"
     JOBS = "jobs"
     LIBRARY = "library"
     MIGRATION = "migration"
@@ -42,6 +43,7 @@ class Subject(StrEnum):
 SUBJECTS = {
     Subject.AUDIT: audit.run,
     Subject.BACKLOG: backlog.run,
+    Subject.CAPTIONS: captions.run,
     Subject.JOBS: job_lists.run,
     Subject.LIBRARY: library.run,
     Subject.MIGRATION: migration.run,

@@ -36,7 +36,7 @@ from common.runtime.connections import DIRECT
 WARM_UP_TURNS = 6
 TURNS = 31
 SETTINGS: dict[str, Any] = {"max_stored_bytes": 10**12, "worker_processes": 1}
-_ADD_USER = ("keys", "add", "user", "--account", OWNER)
+ADD_USER = ("keys", "add", "user", "--account", OWNER)
 _POSTGRES_BYTES = text("SELECT pg_database_size(current_database())")
 _SQLITE_BYTES = text("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size")
 
@@ -86,7 +86,7 @@ def _gateway(folder: Path, url: str) -> Figures:
         running(folder, gateways=0, workers=0, api_keys_only=True, postgres_url=url, **SETTINGS) as system,
         observed(url) as database,
     ):
-        user = run_command(folder, *_ADD_USER, environment=system.environment)
+        user = run_command(folder, *ADD_USER, environment=system.environment)
         database.forbid_parallel_queries()
         with httpx.Client(base_url=system.start_gateway().url, mounts=DIRECT, timeout=TIMEOUT_SECONDS) as http:
             return _requests(http, user, database, database.postgres_cpu_seconds)
@@ -98,7 +98,7 @@ def _one_server(folder: Path) -> Figures:
         (folder / "data/blobs" / bucket).mkdir(parents=True, exist_ok=True)
     url = f"sqlite:///{folder}/data/images.db"
     asyncio.run(postpone_sweep(url, timedelta(hours=1)))
-    user = run_command(folder, *_ADD_USER, "--data", "data")
+    user = run_command(folder, *ADD_USER, "--data", "data")
     with one_server(folder, **SETTINGS) as server, observed(url) as database:
         return _requests(server.http, user, database, partial(processes.own_cpu_seconds, server.pid))
 
@@ -121,12 +121,12 @@ def _requests(http: httpx.Client, user_key: str, database: Observer, cpu_seconds
         "the trash": lambda: get("/api/v1/images?trashed=true"),
         "an upload with a quota": lambda: post("/api/v1/images", files={"image": PICTURE}),
     }
-    measure = partial(_median_milliseconds, cpu_seconds)
+    measure = partial(median_milliseconds, cpu_seconds)
     figures = {f"{what}, CPU ms": measure(request) for what, request in requests.items()}
     return figures | measure_visibility(http, database, measure, WARM_UP_TURNS + TURNS)
 
 
-def _median_milliseconds(cpu_seconds: Callable[[], float], request: Callable[[], httpx.Response]) -> float:
+def median_milliseconds(cpu_seconds: Callable[[], float], request: Callable[[], httpx.Response]) -> float:
     milliseconds = []
     for _ in range(WARM_UP_TURNS + TURNS):
         before = cpu_seconds()

@@ -14,6 +14,7 @@ from common.errors import BlobNotFound
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
 from tests.support.commands import run_command
+from tests.support.credited_files import saved, xmp
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.receivers import receiving
@@ -41,8 +42,11 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
     other = stack.as_user("other")
     bearer_token = on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.USER))
     hers = {"Authorization": f"Bearer {bearer_token}"}
-    sent = stack.upload(hers, JPEG, f"{secret}.jpg", tag=secret, key=f"{secret}/a", metadata=f'{{"note": "{secret}"}}')
+    caption = "山田太郎の写真"
+    photo = saved("JPEG", xmp=xmp(f"<d:description>{caption}</d:description>"))
+    sent = stack.upload(hers, photo, f"{secret}.jpg", tag=secret, key=f"{secret}/a", metadata=f'{{"note": "{secret}"}}')
     gone = stack.final(hers, sent.json()["id"])
+    assert gone["embedded"] == {"caption": caption}
     kept = stack.final(other, stack.upload(other, JPEG).json()["id"])
     admin = ["--api-key", stack.token("admin-user")] if stack.embedded else ["--user", "admin-user"]
 
@@ -76,7 +80,9 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
     assert stack.upload(hers, JPEG).status_code == 401
     assert stack.http.get(f"/i/{gone['result']['url'].partition('/i/')[2]}").status_code == 404
     assert not on_ports(stack, objects)
-    assert [path for path in stack.folder.glob("data/images.db*") if secret.encode() in path.read_bytes()] == []
+    # The search index has only trigrams, and shares their first letters.
+    for trace in (secret, caption[:2], caption[-2:]):
+        assert [path for path in stack.folder.glob("data/images.db*") if trace.encode() in path.read_bytes()] == []
     assert stack.http.get(f"/api/v1/images/{kept['id']}/original", headers=other).content == JPEG
 
 
