@@ -79,6 +79,7 @@ async def test_an_accepted_upload(world: World) -> None:
         "trashed_key": None,
         "purge_at": None,
         "delay": None,
+        "embedded": {},
         "focus": None,
         "public_from": None,
         "public_until": None,
