@@ -36,7 +36,9 @@ POOLS = {
     ),
     "renditions": _methods(changes="add_rendition retry_renditions", reads="linked rendition"),
     "remakes": _methods(searches="retired retired_for", changes="edit forget_retired", reads="retired_of"),
-    "embedded": _methods(changes="give_up record request take_due", reads="requested"),
+    "embedded": _methods(
+        changes="give_up_reading record_embedded request_readings take_due_readings", reads="awaiting_reading"
+    ),
     "variants": _methods(searches="charged_bytes of_image", changes="free_bytes mark_used record remove"),
     "keys": _methods(
         changes="discard_copy mark_linked",

@@ -14,5 +14,5 @@ async def record_embedded(ports: Ports, found: Mapping[UUID, Embedded]) -> None:
     """Raises Unavailable."""
     items = list(found.items())
     for start in range(0, len(items), _AT_ONCE):
-        if changed_ids := await ports.embedded.record(dict(items[start : start + _AT_ONCE])):
+        if changed_ids := await ports.embedded.record_embedded(dict(items[start : start + _AT_ONCE])):
             await announce_images(ports, await ports.catalog.images_by_id(changed_ids))

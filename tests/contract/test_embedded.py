@@ -29,7 +29,7 @@ FACTS = Embedded(
 
 async def with_facts(images, embedded, **fields):
     image = await add(images, "1", "resize:10", **{"key": None} | fields)
-    await images.ports["embedded"].record({image.id: embedded})
+    await images.record_embedded({image.id: embedded})
     return image.id
 
 
@@ -37,13 +37,12 @@ async def with_facts(images, embedded, **fields):
     "embedded", [FACTS, NOTHING_EMBEDDED, Embedded(keywords=("a",)), Embedded(taken_at="1969-07-20")]
 )
 async def test_facts_are_recorded_once_with_a_new_version(images, embedded):
-    store = images.ports["embedded"]
     first, second = [await add(images, "1", "resize:10", key=None) for _ in range(2)]
     claimed = await images.claim(first.id, HOUR)
     assert claimed.reads_embedded
 
-    assert await store.record({first.id: embedded}) == [first.id]
-    assert await store.record({first.id: Embedded(title="other"), second.id: embedded}) == [second.id]
+    assert await images.record_embedded({first.id: embedded}) == [first.id]
+    assert await images.record_embedded({first.id: Embedded(title="other"), second.id: embedded}) == [second.id]
 
     ended = await images.complete(claimed.id, claimed.fence, RESULT)
     assert ended.job.image.embedded == embedded
@@ -53,7 +52,6 @@ async def test_facts_are_recorded_once_with_a_new_version(images, embedded):
 
 
 async def test_only_a_file_that_nothing_renders_waits_to_be_read(images):
-    store = images.ports["embedded"]
     await add(images, "1", "resize:10", key=None)
     await add(images, "2", key=None, embedded=NOTHING_EMBEDDED)
     await add(images, "3", copy=COPY)
@@ -61,26 +59,25 @@ async def test_only_a_file_that_nothing_renders_waits_to_be_read(images):
     waiting = await add(images, "4", key=None)
 
     assert DueWork.FILES in await images.due_work()
-    assert await store.take_due(10, timedelta(0)) == [waiting.original]
-    assert await store.take_due(10, HOUR) == [waiting.original]
-    assert await store.take_due(10, HOUR) == []
+    assert await images.take_due_readings(10, timedelta(0)) == [waiting.original]
+    assert await images.take_due_readings(10, HOUR) == [waiting.original]
+    assert await images.take_due_readings(10, HOUR) == []
     assert DueWork.FILES not in await images.due_work()
-    assert await store.requested([waiting.id]) == {waiting.id}
+    assert await images.awaiting_reading([waiting.id]) == {waiting.id}
 
 
 async def test_a_request_ends_with_its_facts_its_image_or_giving_up(images):
-    store = images.ports["embedded"]
     ids = [(await add(images, "1", "resize:10", key=None)).id for _ in range(4)]
-    await store.request(ids)
+    await images.request_readings(ids)
 
-    await store.record({ids[0]: FACTS})
+    await images.record_embedded({ids[0]: FACTS})
     await images.mark_deleted(ids[1], None, HOUR)
-    await store.give_up(ids[2])
+    await images.give_up_reading(ids[2])
 
-    assert await store.requested(ids) == {ids[3]}
-    assert [each.id for each in await store.take_due(10, HOUR)] == [ids[3]]
-    await store.request(ids)
-    assert [each.id for each in await store.take_due(10, HOUR)] == [ids[2]]
+    assert await images.awaiting_reading(ids) == {ids[3]}
+    assert [each.id for each in await images.take_due_readings(10, HOUR)] == [ids[3]]
+    await images.request_readings(ids)
+    assert [each.id for each in await images.take_due_readings(10, HOUR)] == [ids[2]]
 
 
 async def test_a_search_finds_each_text_and_nothing_across_two(world):

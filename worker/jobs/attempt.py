@@ -132,7 +132,7 @@ class Attempt:
         async with self._image.completing:
             if picture.embedded is not None:
                 # This comes first, so that a completed image has its facts. The completion announces both.
-                await worker.ports.embedded.record({self._job.image_id: picture.embedded})
+                await worker.ports.embedded.record_embedded({self._job.image_id: picture.embedded})
             if isinstance(self._job.task, Remake):
                 await complete_remake(worker.ports, worker.tally, self._job, result, worker.policy)
             else:

@@ -32,7 +32,7 @@ class EmbeddedReader:
     async def read_due_files(self) -> None:
         """Reads files until none is due, or a service is unavailable."""
         try:
-            while files := await self._ports.embedded.take_due(BATCH, HOLD):
+            while files := await self._ports.embedded.take_due_readings(BATCH, HOLD):
                 results = await overlap(self._read_or_give_up, files, FILES_AT_ONCE)
                 found = {file.id: each for file, each in zip(files, results, strict=True) if each is not None}
                 await record_embedded(self._ports, found)
@@ -51,7 +51,7 @@ class EmbeddedReader:
             return None
         except Exception as error:  # noqa: BLE001 - one file must not stop the worker
             log.error("reading ended by an error in the program", image_id=str(file.id), exc_info=error)
-        await self._ports.embedded.give_up(file.id)
+        await self._ports.embedded.give_up_reading(file.id)
         return None
 
     async def _read(self, file: Original) -> Embedded:

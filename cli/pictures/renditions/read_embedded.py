@@ -37,7 +37,7 @@ class Reading:
                 report.selected += len(page)
                 report.unchanged += len(page) - len(unread_ids)
                 if unread_ids:
-                    await report.retry(partial(self._ports.embedded.request, unread_ids))
+                    await report.retry(partial(self._ports.embedded.request_readings, unread_ids))
                     self._requested.update(unread_ids)
                 await self._wait_until_at_most(MAX_REQUESTED)
                 await self._print_progress_if_due()
@@ -58,7 +58,7 @@ class Reading:
     async def _wait_until_at_most(self, count: int) -> None:
         while len(self._requested) > count:
             await asyncio.sleep(POLL_SECONDS)
-            waiting = await self._report.retry(partial(self._ports.embedded.requested, self._requested))
+            waiting = await self._report.retry(partial(self._ports.embedded.awaiting_reading, self._requested))
             if ended_ids := list(self._requested - waiting):
                 for image in await self._report.retry(partial(self._ports.catalog.images_by_id, ended_ids)):
                     self._count(image)

@@ -32,7 +32,7 @@ _IS_UNREAD = _C.embedded.is_(None) & ~_C.deleted
 
 
 def earliest_reading() -> ColumnElement[datetime]:
-    """Returns the time from which `take_due` finds a file."""
+    """Returns the time from which `take_due_readings` finds a file."""
     return _EARLIEST_FIRST.with_only_columns(_C.read_due_at).limit(written_out(1)).scalar_subquery()
 
 
@@ -45,7 +45,7 @@ class SqlEmbeddedStore:
         image_ids = bindparam("of_images", type_=_C.id.type, expanding=True)
         self._locking_free = database.prepared(locking_free(select(_C.id).where(_C.id.in_(image_ids))))
 
-    async def record(self, found: Mapping[UUID, Embedded]) -> list[UUID]:
+    async def record_embedded(self, found: Mapping[UUID, Embedded]) -> list[UUID]:
         changed_ids: list[UUID] = []
         if len(found) > 1:
             changed_ids += await self._db.run(partial(self._record_free, found), durable=False)
@@ -53,7 +53,7 @@ class SqlEmbeddedStore:
             changed_ids += await self._db.run(partial(self._record, image_id, found[image_id]), durable=False)
         return changed_ids
 
-    async def request(self, image_ids: Collection[UUID]) -> None:
+    async def request_readings(self, image_ids: Collection[UUID]) -> None:
         requesting = update(IMAGES).where(_IS_UNREAD, _C.read_due_at.is_(None))
         requesting = requesting.values(read_due_at=self._db.current_time()).returning(_C.id)
         free = self._among_free(requesting, select(_C.id).where(_C.id.in_(image_ids)))
@@ -61,17 +61,17 @@ class SqlEmbeddedStore:
         for image_id in sorted(set(image_ids) - changed_ids):
             await self._db.execute(requesting.where(_C.id == image_id))
 
-    async def requested(self, image_ids: Collection[UUID]) -> set[UUID]:
+    async def awaiting_reading(self, image_ids: Collection[UUID]) -> set[UUID]:
         rows = await self._db.execute(select(_C.id, _C.read_due_at).where(_C.id.in_(image_ids), ~_C.deleted))
         return {row.id for row in rows if row.read_due_at}
 
-    async def take_due(self, limit: int, hold: timedelta) -> list[Original]:
+    async def take_due_readings(self, limit: int, hold: timedelta) -> list[Original]:
         due = _EARLIEST_FIRST.where(_C.read_due_at <= self._db.current_time()).limit(written_out(limit))
         holding = update(IMAGES).values(read_due_at=self._db.after(hold)).returning(IMAGES)
         rows = await self._db.execute(self._among_free(holding, due))
         return [to_upload(row).original for row in rows.mappings()]
 
-    async def give_up(self, image_id: UUID) -> None:
+    async def give_up_reading(self, image_id: UUID) -> None:
         await self._db.execute(update(IMAGES).where(_C.id == image_id).values(read_due_at=None))
 
     def _among_free(self, change: Update, ids: Select[tuple[UUID]]) -> Update:
