@@ -23,9 +23,11 @@ from common.runtime.connections import DIRECT
 
 _MONTH = {"taken_from": "2019-05-01", "taken_until": "2019-05-31"}
 _YEAR = {"taken_from": "2019-01-01", "taken_until": "2019-12-31"}
+_RARE_WORD = next(word for word in WORDS[20_000:] if len(word) == 8)
 QUERIES = {
     "a common word": {"q": WORDS[10]},
-    "a rare word": {"q": WORDS[20_000]},
+    "a rare word": {"q": _RARE_WORD},
+    "a rare word of six letters": {"q": next(word for word in WORDS[20_000:] if len(word) == 6)},
     "two words": {"q": f"{WORDS[300]} {WORDS[500]}"},
     "a photographer": {"q": PHOTOGRAPHERS[0]},
     "a keyword of the oldest 2 %": {"q": OLD_EVENT},
@@ -34,7 +36,8 @@ QUERIES = {
     "a month by date": _MONTH | {"order": "taken"},
     "a month, newest upload first": _MONTH,
     "a year, newest upload first": _YEAR,
-    "a rare word by date": {"q": WORDS[20_000], "order": "taken"},
+    "a rare word by date": {"q": _RARE_WORD, "order": "taken"},
+    "a keyword of the oldest 2 % by date": {"q": OLD_EVENT, "order": "taken"},
     "a photographer's month by date": _MONTH | {"q": PHOTOGRAPHERS[0], "order": "taken"},
 }
 _BYTES = {

@@ -149,7 +149,7 @@ def random_filter(chance):
         "tags": [("red",), ("red", "big")],
         "key_prefix": ["a/", "a/1", "b"],
         "key": ["a/3", None, None],
-        "words": [("boat",), ("boat", "lake")],
+        "words": [("boat",), ("boat", "lake"), ("early",), ("early",)],
         "taken_from": [date(2024, 5, 2), date(2024, 5, 4)],
         "taken_until": [date(2024, 5, 4)],
     }
@@ -163,12 +163,13 @@ async def test_every_index_gives_the_same_pages(images, monkeypatch, few):
     monkeypatch.setattr(rare_images, "MAX_RARE_ROWS", few)
     monkeypatch.setattr(taken, "NEXT_IMAGES", few)
     monkeypatch.setattr(search_index, "SAMPLE", few)
+    monkeypatch.setattr(search_index, "MAX_CANDIDATES", few)
     chance = random.Random(few)
     library = []
     for number in range(50):
         day = f"2024-05-0{chance.randint(1, 5)}"
         facts = Embedded(
-            keywords=tuple(chance.sample(["boat", "lake", "hill"], 2)),
+            keywords=(*chance.sample(["boat", "lake", "hill"], 2), "early" if number < 20 else "late"),
             taken_at=chance.choice(["", day, f"{day}T10:00:00", f"{day}T23:00:00-05:00"]),
         )
         labels = {"key": f"{chance.choice('ab')}/{number}", "tags": tuple(chance.sample(["red", "big", "old"], 2))}

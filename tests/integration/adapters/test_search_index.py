@@ -144,3 +144,16 @@ async def test_a_word_with_too_many_candidates_finds_all_its_images(sqlite_url, 
         for _ in range(5):
             await store.add(image(filename="zebra"), HOUR)
         assert len(await store.page(ListFilter(words=["zebra"]), before=None, limit=9)) == 5
+
+
+async def test_many_hits_far_down_the_list_need_no_scan(sqlite_url, monkeypatch):
+    monkeypatch.setattr(search_index, "SAMPLE", 1)
+    monkeypatch.setattr(search_index, "MAX_CANDIDATES", 2)
+    async with opened(sqlite_url) as store:
+        for filename in ["zebra"] * 5 + ["horse"]:
+            await store.add(image(filename=filename), HOUR)
+        ran = recorded(store)
+
+        assert len(await store.page(ListFilter(words=["zebra"]), before=None, limit=9)) == 5
+        [page] = [statement for statement, _ in ran if "searched_form" in statement]
+        assert "image_trigrams" in page

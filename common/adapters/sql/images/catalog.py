@@ -201,11 +201,11 @@ class SqlCatalog:
         ]
         conditions.append(IN_TRASH if wanted.trashed else _C.trashed_at.is_(None))
         if search.is_narrow or wanted.trashed:
-            return await pages.sorted_rows(connection, conditions)
+            return await pages.sorted_rows(connection, conditions, [])
 
         is_candidate = await self._index.narrow(connection, wanted, pages.in_order(), search.paging)
         if is_candidate is not None:
-            return await pages.sorted_rows(connection, [is_candidate, *conditions])
+            return await pages.sorted_rows(connection, [is_candidate], conditions)
         return await pages.find(connection, conditions, search.tag_variants)
 
     async def _find_outside_window(self, connection: AsyncConnection, search: _Search) -> Sequence[Row] | None:

@@ -27,6 +27,7 @@ from sqlalchemy.dialects.postgresql import ARRAY
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.paging import Paging, written_out
+from common.adapters.sql.images.rare_images import is_among
 from common.adapters.sql.images.tables import IMAGES, TEXTS
 from common.domain.images.label_checks import compared_name
 from common.domain.images.search_text import searched_words
@@ -36,6 +37,8 @@ from common.ports.catalog import ListFilter
 COMMON_HITS = 4
 SAMPLE = 1000
 MAX_CANDIDATES = 5000
+# More candidates stay in the database. With more than this, a scan is likely to meet them sooner.
+MAX_DISTANT_CANDIDATES = 200_000
 _MAX_PARTS = 8
 _T = TEXTS.c
 _FTS = table("image_trigrams", column("rowid"), column("image_trigrams")).c
@@ -76,10 +79,18 @@ class SearchIndex:
             return None
         ids: list[UUID] = [row.id for row in sample]
         if any(row.place == SAMPLE for row in sample):
-            ids = [*await connection.scalars(self._candidates(parts, may_match, paging.owner))]
-        if len(ids) > MAX_CANDIDATES:
-            return None
+            candidates = self._candidates(parts, may_match, paging.owner)
+            ids = [*await connection.scalars(candidates.limit(written_out(MAX_CANDIDATES + 1)))]
+            if len(ids) > MAX_CANDIDATES:
+                # Many hits, but none among the next images: they lie together, like the photos of an old event.
+                return await self._among_distant(connection, candidates) if len(sample) == 1 else None
         return IMAGES.c.id == any_(literal(ids, ARRAY(Uuid))) if self._is_postgres else IMAGES.c.id.in_(ids)
+
+    async def _among_distant(self, connection: AsyncConnection, candidates: Select[Any]) -> ColumnElement[bool] | None:
+        one_more = candidates.offset(written_out(MAX_DISTANT_CANDIDATES)).limit(written_out(1))
+        if await connection.scalar(one_more):
+            return None
+        return is_among(candidates, is_postgres=self._is_postgres)
 
     def _candidates(self, parts: list[str], may_match: ColumnElement[bool], owner: str | None) -> Select[Any]:
         ids = select(_T.image_id).where(may_match, *([] if owner is None else [_T.owner == owner]))
@@ -87,7 +98,7 @@ class SearchIndex:
             trigrams = " ".join(f'"{part[start : start + 3]}"' for part in parts for start in range(len(part) - 2))
             indexed = ids.where(_FTS.rowid == _T.number, _FTS.image_trigrams.match(trigrams))
             ids = select(union_all(indexed, ids.where(_T.forms.is_(None))).subquery())
-        return ids.limit(written_out(MAX_CANDIDATES + 1))
+        return ids
 
 
 def _sample(in_order: Select[Any], may_match: ColumnElement[bool]) -> Select[Any]:

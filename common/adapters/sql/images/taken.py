@@ -81,19 +81,25 @@ class DatedPages:
             return rows
         return await self._among(connection, others[0], conditions)
 
-    async def sorted_rows(self, connection: AsyncConnection, conditions: Sequence[Condition]) -> Sequence[Row]:
-        """Sorts all images that meet the conditions, one of which must lead to an index."""
+    async def sorted_rows(
+        self, connection: AsyncConnection, is_candidate: Sequence[Condition], conditions: Sequence[Condition]
+    ) -> Sequence[Row]:
+        """Sorts all candidates, which an index must find, and checks the conditions only until the page is full."""
         taken_at = unindexed_value(_C.taken_at)
         is_owners = is_of(self.wanted.owner, is_postgres=self.is_postgres)
-        query = select(IMAGES).where(*conditions, is_owners, taken_at.is_not(None), ~_C.deleted)
+        dated = select(_C.id, taken_at.label("taken_at")).where(*is_candidate, is_owners, ~_C.deleted)
+        dated = dated.where(taken_at.between(*_period(self.wanted)))
         if self.paging.before:
-            query = query.where(tuple_(taken_at, _C.id) < (self.before_taken, self.paging.before))
-        return await self._rows(connection, query.order_by(taken_at.desc(), _C.id.desc()))
+            dated = dated.where(tuple_(taken_at, _C.id) < (self.before_taken, self.paging.before))
+        found = dated.order_by(taken_at.desc(), _C.id.desc()).offset(written_out(0)).correlate(None).subquery("dated")
+
+        query = select(IMAGES).join_from(found, IMAGES, _C.id == unindexed_value(found.c.id)).where(*conditions)
+        return await self._rows(connection, query.order_by(found.c.taken_at.desc(), found.c.id.desc()))
 
     async def _among(
         self, connection: AsyncConnection, ids: Select[Any], conditions: Sequence[Condition]
     ) -> Sequence[Row]:
-        return await self.sorted_rows(connection, [is_among(ids, is_postgres=self.is_postgres), *conditions])
+        return await self.sorted_rows(connection, [is_among(ids, is_postgres=self.is_postgres)], conditions)
 
     async def _rows(self, connection: AsyncConnection, query: Select[Any]) -> Sequence[Row]:
         result = await connection.execute(query.limit(written_out(self.paging.limit)))
