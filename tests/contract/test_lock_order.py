@@ -112,13 +112,17 @@ def changes_of(images, rows):
     def claim_image():
         return images.claim_others(with_rendition(rows.cat.waiting, id=rows.cat.failed.id), HOUR)
 
+    async def request_readings():
+        await images.request_readings(list(placeholders))
+        return await images.awaiting_reading(list(placeholders))
+
     placeholders = {each.image.id: (True, PLACEHOLDER) for each in rows.pictures}
     return {
         "cancel all": lambda: images.cancel(*(each.waiting.id for each in rows.pictures)),
         "undo all": lambda: images.retry_failed(*(each.failed.id for each in rows.pictures)),
         "lend placeholders": lambda: images.lend_placeholders(placeholders),
         "record captions": lambda: images.record_embedded(dict.fromkeys(placeholders, Embedded(title="A"))),
-        "request readings": lambda: images.request_readings(list(placeholders)),
+        "request readings": request_readings,
         "claim": claim_image,
         "complete a replacement": lambda: images.complete(rows.running.id, rows.running.fence, RESULT),
         "fail a replacement": lambda: images.fail(rows.running.id, rows.running.fence, FAILURE, HOUR),
