@@ -52,7 +52,7 @@ def optimized_python() -> Path:
 
     It has the containers' version, and is built with PGO and LTO too.
     """
-    return Path(subprocess.check_output([ROOT / "scripts/conda_forge", "python", "3.13"], text=True).strip()) / "python"
+    return Path(subprocess.check_output([ROOT / "scripts/conda_forge", "python", "3.14"], text=True).strip()) / "python"
 
 
 def _install_optimized_celery() -> None:

@@ -46,7 +46,7 @@ def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awai
     try:
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, name):
             uvloop.run(until_signal())
-    except ExceptionGroup as group:  # before Python 3.11.4, `except*` would put the error into a group again
+    except ExceptionGroup as group:
         _, unexpected = group.split(EXPECTED_ERRORS)
         if unexpected is not None:
             raise

@@ -31,7 +31,7 @@ _LEVELS = (76, 150, 29, 255)
 _TOLERANCE = 8
 # The service starts without these modules. Each has the name of its package, and what needs it.
 _DRAWING_MODULES = {"resvg": ("resvg", "SVG and text"), "pypdfium2_raw": ("pypdfium2", "PDF")}
-INSTALL_PACKAGES = "Install the service with Python 3.11 to 3.14, on x86-64 or arm64: there, every package has a wheel."
+INSTALL_PACKAGES = "Install the service with Python 3.14, on x86-64 or arm64: there, every package has a wheel."
 
 
 def missing_packages() -> list[str]:

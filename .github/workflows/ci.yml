@@ -18,9 +18,9 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    # The oldest supported Python. As root on Debian, the scripts install the system packages that the tests need.
+    # As root on Debian, the scripts install the system packages that the tests need.
     container:
-      image: python:3.11-bookworm
+      image: python:3.14-bookworm
       # Tests mount a small disk and make network namespaces. Docker's default capabilities, seccomp filter and AppArmor profile
       # forbid that. Ubuntu's own limit on user namespaces doesn't apply to root in a privileged container.
       # GitHub sets the variable CI, so these tests fail here if they lack the right.
@@ -59,9 +59,9 @@ jobs:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    # The images' Python. Some libraries have no new releases for the oldest one.
+    # The images' system.
     container:
-      image: python:3.13-trixie
+      image: python:3.14-trixie
       options: --init --shm-size 1g
     steps:
       - uses: actions/checkout@v7

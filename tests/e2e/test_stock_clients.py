@@ -14,7 +14,7 @@ from tests.support.programs import from_conda_forge
 from tests.support.repeats import repeats
 
 SOURCES = Path(__file__).parents[1] / "support/uploaders"
-PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "21"), "go": ("go-nocgo", "1"), "node": ("nodejs", "22")}
+PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "25"), "go": ("go-nocgo", "1"), "node": ("nodejs", "26")}
 
 
 @pytest.mark.slow

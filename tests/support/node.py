@@ -10,13 +10,13 @@ from tests.support.programs import from_conda_forge
 
 @cache
 def node_path():
-    """A PATH with npm and Node.js 20 or newer."""
+    """A PATH with npm and Node.js 26 or newer."""
     if (
         shutil.which("npm")
-        and int(subprocess.check_output(["node", "-p", "process.versions.node"]).split(b".")[0]) >= 20
+        and int(subprocess.check_output(["node", "-p", "process.versions.node"]).split(b".")[0]) >= 26
     ):
         return os.environ["PATH"]
-    return f"{from_conda_forge('nodejs', '22')}:{os.environ['PATH']}"
+    return f"{from_conda_forge('nodejs', '26')}:{os.environ['PATH']}"
 
 
 def run_in(folder, *command, **environment):

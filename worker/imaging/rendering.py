@@ -292,6 +292,6 @@ def rehearse() -> None:
     source = io.BytesIO()
     blank = Image.new("RGB", (128, 16))  # large enough to take a photo's way through the code
     blank.save(source, "JPEG", xmp=b"<xmpmeta/>")
-    # Python 3.11 specializes a function at its eighth call. More renders would only delay the start.
+    # Python specializes a function within its first few calls. More renders would only delay the start.
     for text in ("resize:104|grayscale", "resize:104", "resize:104|format:webp") * 3:
         render(Files(source, io.BytesIO()), text, Limits(), reads_embedded=True)

@@ -1,7 +1,7 @@
 """PostgreSQL's connections: how many a process uses, and what it does about bad ones."""
 
 import asyncio
-import ctypes
+import os
 import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -31,7 +31,6 @@ from tests.support.programs import run_privileged
 from tests.support.replicas import replicated_database
 from tests.support.silent_addresses import drop_incoming_packets
 
-CLONE_NEWNET = 0x40000000
 HOUR = timedelta(hours=1)
 SQL = "common.adapters.sql"
 
@@ -172,8 +171,8 @@ async def test_the_server_keeps_keepalives_that_somebody_has_chosen(database, ch
 @pytest.mark.slow
 def test_the_keepalive_time_of_the_servers_host_is_no_choice():
     def in_own_network():
-        # Only this thread and its children move. Python 3.11 has no `os.unshare`.
-        assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
+        # Only this thread and its children move.
+        os.unshare(os.CLONE_NEWNET)
         start_loopback()
         Path("/proc/sys/net/ipv4/tcp_keepalive_time").write_text("600")
         with replicated_database() as (server, _):
