@@ -3,7 +3,6 @@
 import random
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 from uuid import uuid4
 
 import httpx
@@ -15,10 +14,9 @@ from tests.support.keycloak_realm import KeycloakRealm
 # Longer than a benchmark, so that Keycloak checks no password while CPU time is counted.
 TOKEN_SECONDS = 3600
 ACCOUNTS = 50
-Account = TypeVar("Account")
 
 
-def by_zipf(accounts: list[Account]) -> Iterator[Account]:
+def by_zipf[Account](accounts: list[Account]) -> Iterator[Account]:
     """Draws accounts without end, the nth one 1/n as often as the first.
 
     Each call draws the same ones.

@@ -151,7 +151,7 @@ def _read(pid: int, name: str) -> str:
     """Returns nothing if the process has ended."""
     try:
         return (PROC / str(pid) / name).read_text(encoding="utf-8", errors="replace")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""
 
 

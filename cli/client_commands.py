@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from common.config.settings import Settings
 
 
-def _run_quietly(name: str, settings: "Settings", program: Callable[["asyncio.Event"], Awaitable[None]]) -> None:
+def _run_quietly(name: str, settings: Settings, program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
     """Runs a command, and logs only errors, because these commands print their own progress."""
     from cli.running import run
 

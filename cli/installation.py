@@ -8,7 +8,7 @@ data folder of `serve` or `standalone`, which `--data` names.
 
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal, TypeVar
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from common.config.settings import Settings
     from common.ports import Ports
 
-T = TypeVar("T")
 
 _NO_DATABASE = "The database is unavailable, and POSTGRES_URL isn't set. For `serve` or `standalone`, give --data DIR."
 
@@ -32,7 +31,7 @@ DATA = Annotated[
 ]
 
 
-def settings_for(data: Path | None) -> "Settings":
+def settings_for(data: Path | None) -> Settings:
     """Returns the settings of the installation that a command works on.
 
     That is the first of: the folder `data`, the folder that `default_server_folder` finds, and the full stack.
@@ -50,7 +49,7 @@ def settings_for(data: Path | None) -> "Settings":
     return folder_settings(data)
 
 
-def signing_settings(data: Path | None) -> "Settings":
+def signing_settings(data: Path | None) -> Settings:
     """Returns the settings with which a command signs links.
 
     Only `serve` gives a folder a link key of its own. For any other folder, it returns the settings of `standalone`,
@@ -89,14 +88,14 @@ def configure_logging(level: str, log_format: Literal["auto", "json", "text"]) -
     log_output.configure_logging(level, log_format)
 
 
-def quiet_settings(data: Path | None) -> "Settings":
+def quiet_settings(data: Path | None) -> Settings:
     """Returns `settings_for(data)`, and sets up logging so that only errors are printed."""
     settings = settings_for(data)
     configure_logging("error", settings.log_format)
     return settings
 
 
-def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]], *, only_reads: bool = False) -> T:
+def run_with_ports[T](settings: Settings, work: Callable[[Ports], Awaitable[T]], *, only_reads: bool = False) -> T:
     """Opens the installation's database and other services (its ports), and returns the result of `work`.
 
     With `only_reads`, a read-only replica is accepted as the database. Without it, each read waits for a synchronous
@@ -118,7 +117,7 @@ def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]]
     return asyncio.run(open_and_work())
 
 
-async def _check_database(settings: "Settings", ports: "Ports", *, only_reads: bool) -> None:
+async def _check_database(settings: Settings, ports: Ports, *, only_reads: bool) -> None:
     from common.domain.diagnosis import Diagnosis
 
     try:

@@ -46,7 +46,7 @@ def printable(value: object) -> str:
 def text_table(rows: Sequence[Sequence[str]]) -> str:
     """Returns printable lines whose columns are aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join(printable("  ".join(map(str.ljust, row, widths))).rstrip() for row in rows)
+    return "\n".join(printable("  ".join(map(str.ljust, row, widths, strict=False))).rstrip() for row in rows)
 
 
 def with_name(subject: str, name: str | None) -> str:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from common.config.settings import Settings
 
 
-def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
+def run(name: str, settings: Settings, program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
     """Runs a program to its end.
 
     SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces.

@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import SplitResult, quote, urlsplit
 from uuid import UUID
 
@@ -24,8 +23,6 @@ from common.dialects.imgix.query import with_plain_separators
 from common.domain.delivery.link import canonical_link_steps, signature_of, slashes_to_bars
 from common.domain.sources.source import PREFIX, decoded_path
 from common.errors import ImageNotFound
-
-T = TypeVar("T")
 
 USAGE = (
     "give a source's URL in quotes, as in '/s/photos/sample.jpg?w=400&blur=20', "
@@ -66,7 +63,7 @@ def _signed_link(image_id: UUID, steps: str, expires: int | None, data: Path | N
     return settings.link(image_id, canonical_steps, expires_at, private=private)
 
 
-def _parse_target(parse: Callable[[str], T], target: str) -> T:
+def _parse_target[T](parse: Callable[[str], T], target: str) -> T:
     try:
         return parse(target)
     except ValueError:

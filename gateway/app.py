@@ -1,7 +1,5 @@
 """Creates the gateway's ASGI application."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from functools import wraps

@@ -7,7 +7,7 @@ from typing import Any
 
 from common.errors import RateLimited, Unavailable
 from common.ports.work_limits import Client
-from common.runtime.coalescer import Coalescer, Key, Value
+from common.runtime.coalescer import Coalescer
 
 LONGEST_WAIT_SECONDS = 20.0
 # Watching the client and the gateway's stop costs two tasks. Most requests have their picture within this time, and
@@ -23,7 +23,7 @@ class WaitingClient:
         self._deadline, self._watch_at = self._now() + seconds, self._now() + min(seconds, UNWATCHED_SECONDS)
         self._watchers: tuple[asyncio.Task[Exception], asyncio.Task[bool]] | None = None
 
-    async def wait_for(self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
+    async def wait_for[Key, Value](self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
         """Returns a shared task's result.
 
         A task that was refused for another client's address doesn't count.
@@ -37,7 +37,7 @@ class WaitingClient:
                 if not error.address or error.address == self._client.address:
                     raise
 
-    async def _join(self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
+    async def _join[Key, Value](self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
         with coalescer.join(key) as task:
             if (seconds := self._watch_at - self._now()) > 0:
                 await asyncio.wait([task], timeout=seconds)

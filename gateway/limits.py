@@ -14,7 +14,6 @@ docs/operations/limits.md lists the limits that clients meet.
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from common.config.settings import Settings
 from common.domain.accounts.erasure import ErasingAccounts
@@ -54,8 +53,6 @@ MAX_FETCHES = 64
 MAX_FILES = 512
 FILES_OF_A_CLIENT = 64
 
-T = TypeVar("T")
-
 
 class GatewayLimits:
     """All limits of one process. Use cases get them as the port `WorkLimits`.
@@ -84,7 +81,7 @@ class GatewayLimits:
         """Returns a buffer for an uploaded file: in memory while the budget lasts, and otherwise on disk."""
         return BudgetedSpool(self.memory, partial(self.in_thread, payer), expected_bytes)
 
-    async def in_thread(self, payer: Payer, work: Callable[[], T]) -> T:
+    async def in_thread[T](self, payer: Payer, work: Callable[[], T]) -> T:
         """Runs blocking work in one of the few threads that the payers share fairly."""
         with self.uploads.working():
             async with self.parsing.slot(payer):

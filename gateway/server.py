@@ -173,7 +173,7 @@ class LimitedProtocol(H11Protocol):
     """One connection of a gateway."""
 
     max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
-    _long_drains: ClassVar[set["LimitedProtocol"]] = set()
+    _long_drains: ClassVar[set[LimitedProtocol]] = set()
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)

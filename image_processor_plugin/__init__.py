@@ -116,7 +116,7 @@ class Step:
         """
         return size
 
-    def draw(self, image: "Image", /, *args: Any, **arguments: Any) -> "Image":
+    def draw(self, image: Image, /, *args: Any, **arguments: Any) -> Image:
         """Returns the result for a picture, or for one frame of an animation.
 
         Gets the step's arguments by name.

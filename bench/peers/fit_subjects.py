@@ -47,7 +47,7 @@ class Network(nn.Module):
 
     def weights(self) -> bytes:
         self.eval()
-        fused = [*map(nn.utils.fuse_conv_bn_eval, self.convolutions, self.norms), self.convolutions[-1]]
+        fused = [*map(nn.utils.fuse_conv_bn_eval, self.convolutions, self.norms, strict=False), self.convolutions[-1]]
         parts = (part for each in fused for part in (each.weight.permute(2, 3, 1, 0), each.bias))
         return b"".join(part.detach().numpy().astype("<f2").tobytes() for part in parts)
 

@@ -204,7 +204,7 @@ def _backlog(count: int, effort: Effort) -> Iterator[Backlog]:
 
     No worker runs yet.
     """
-    settings = SETTINGS | {"measure_interval_seconds": effort.counts_every}
+    settings: dict[str, Any] = SETTINGS | {"measure_interval_seconds": effort.counts_every}
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as folder,
         running(Path(folder), gateways=0, workers=0, api_keys_only=True, **settings) as system,

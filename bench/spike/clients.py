@@ -9,14 +9,13 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import httptools
 
 PATIENCE_SECONDS = 10
 # In pieces, so that uploads share their picture's bytes.
 Request = tuple[bytes, ...]
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -112,7 +111,7 @@ def random_moments(rate: float, seconds: float) -> list[float]:
     return sorted(dice.uniform(0, seconds) for _ in range(max(1, round(rate * seconds))))
 
 
-async def at_moments(moments: list[float], start: float, client: Callable[[], Coroutine[Any, Any, T]]) -> list[T]:
+async def at_moments[T](moments: list[float], start: float, client: Callable[[], Coroutine[Any, Any, T]]) -> list[T]:
     """Starts a client at each moment, in seconds after `start`, and returns their results in that order."""
     tasks = []
     async with asyncio.TaskGroup() as group:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from bench.wide.site import Site
 from image_processor_client.resources import Image
@@ -15,7 +14,6 @@ FILES = 15
 Work = Callable[[], object]
 # Prepares so many items, and returns the work that is timed.
 Plan = Callable[[Site, int], Work]
-Item = TypeVar("Item")
 
 
 @dataclass(frozen=True)
@@ -33,7 +31,7 @@ class Case:
     is_for_serve_only: bool = False
 
 
-def each(items: Callable[[Site, int], Iterable[Item]], call: Callable[[Site, Item], object]) -> Plan:
+def each[Item](items: Callable[[Site, int], Iterable[Item]], call: Callable[[Site, Item], object]) -> Plan:
     """Plans one call for each item."""
 
     def plan(site: Site, number: int) -> Work:

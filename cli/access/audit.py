@@ -70,7 +70,7 @@ def audit(
         typer.echo("AUDIT_DAYS is 0, so nothing is recorded.", err=True)
 
 
-def _table(entries: Sequence["AuditEntryResource"]) -> str:
+def _table(entries: Sequence[AuditEntryResource]) -> str:
     rows = [("TIME", "ACTOR", "ACTION", "ACCOUNT", "TARGET")]
     for each in entries:
         actor = with_name(each.actor, each.actor_name)

@@ -36,6 +36,6 @@ async def embedded_service(
             yield
 
 
-def _prepare(settings: Settings) -> "DevIssuer":
+def _prepare(settings: Settings) -> DevIssuer:
     migrate_folder(settings)
     return open_dev_issuer(settings)

@@ -102,7 +102,7 @@ def _recorded_days(states: Path, newest: str) -> set[str]:
     try:
         record = json.loads((states / _SERVED).read_bytes())
         return set(map(str, record["days"])) if record["newest_state"] == newest else set()
-    except (FileNotFoundError, ValueError, TypeError, KeyError):  # The record is missing or damaged.
+    except FileNotFoundError, ValueError, TypeError, KeyError:  # The record is missing or damaged.
         return set()
 
 
@@ -127,7 +127,7 @@ def _is_restored(data: Path) -> bool:
         recorded = _Location(**json.loads((data / EARLIER_BACKUPS / _LOCATION).read_bytes()))
         found = _location_of(data)
         return found.path != recorded.path and found.inode != recorded.inode and found.changed_ns > recorded.changed_ns
-    except (OSError, ValueError, TypeError):  # The record is missing or damaged.
+    except OSError, ValueError, TypeError:  # The record is missing or damaged.
         return False
 
 

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 async def running_service(
     settings: Settings,
     stop: asyncio.Event,
-    prepare_database: Callable[[Settings], "DevIssuer | None"],
+    prepare_database: Callable[[Settings], DevIssuer | None],
     listener: socket.socket | None = None,
 ) -> AsyncIterator[Ports]:
     """Runs the gateway and the worker during the block. The caller holds the folder's lock.

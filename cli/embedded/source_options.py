@@ -164,7 +164,7 @@ def _read_recorded_sources(path: Path) -> dict[str, SourceFields]:
         return read_sources(json.loads(path.read_text(encoding="utf-8") or "{}"))
     except FileNotFoundError:
         return {}
-    except (OSError, ValueError, WrongConfiguration):
+    except OSError, ValueError, WrongConfiguration:
         raise WrongConfiguration(
             "--data", f"cannot read {path}; run this as the server's user, or restart the server"
         ) from None

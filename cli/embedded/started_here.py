@@ -29,7 +29,7 @@ def addresses_started_here() -> list[str]:
     """Returns the addresses of those that are running."""
     try:
         links = list(_links().glob(f"{_working_folder_id()}-*"))
-    except (OSError, RuntimeError):
+    except OSError, RuntimeError:
         return []
     return sorted({address for link in links if (address := service_using(link))})
 

@@ -34,7 +34,7 @@ def list_(
     It shows the id, owner, URL, maker and state. The maker is the API key or account that last made, changed or \
 enabled the webhook."""
 
-    async def read(ports: "Ports") -> None:
+    async def read(ports: Ports) -> None:
         for webhook in await ports.webhooks.webhooks_of(None if owner is None else [owner]):
             line = (
                 f"{webhook.id}  {webhook.owner}  {webhook.url}  {_describe_maker(webhook)}  {_describe_state(webhook)}"
@@ -54,7 +54,7 @@ def deliveries(
 ) -> None:
     """List a webhook's deliveries, the newest event first."""
 
-    async def read(ports: "Ports") -> None:
+    async def read(ports: Ports) -> None:
         await _require_webhook(ports, webhook_id)
         for delivery in await ports.webhooks.deliveries(webhook_id, None, limit):
             when = f"{delivery.event.created_at:%Y-%m-%d %H:%M:%SZ}"
@@ -75,7 +75,7 @@ def retry(
 ) -> None:
     """Send events to a webhook now, and enable it."""
 
-    async def send(ports: "Ports") -> int:
+    async def send(ports: Ports) -> int:
         webhook = await _require_webhook(ports, webhook_id)
         if webhook.paused:
             # The key may have been revoked because it was stolen, so the URL may be the thief's.
@@ -102,7 +102,7 @@ def disable(webhook_id: WEBHOOK, data: DATA = None) -> None:
 
     Its owner sees that an operator has disabled it, and can enable it again."""
 
-    async def stop(ports: "Ports") -> None:
+    async def stop(ports: Ports) -> None:
         await _require_webhook(ports, webhook_id)
         await ports.webhooks.disable_webhook(webhook_id, "An operator has disabled it.")
 
@@ -110,20 +110,20 @@ def disable(webhook_id: WEBHOOK, data: DATA = None) -> None:
     typer.echo("The webhook is disabled.")
 
 
-def _describe_maker(webhook: "Webhook") -> str:
+def _describe_maker(webhook: Webhook) -> str:
     """Returns who last made, changed or enabled the webhook, as `key:NAME` or `account:ID`."""
     if webhook.key_name is not None:
         return f"key:{webhook.key_name}"
     return "unknown" if webhook.created_by is None else f"account:{webhook.created_by}"
 
 
-def _describe_state(webhook: "Webhook") -> str:
+def _describe_state(webhook: Webhook) -> str:
     if not webhook.enabled:
         return f"disabled  {webhook.disabled_reason or ''}"
     return "paused  Its API key was revoked or has expired." if webhook.paused else "enabled"
 
 
-async def _require_webhook(ports: "Ports", webhook_id: UUID) -> "Webhook":
+async def _require_webhook(ports: Ports, webhook_id: UUID) -> Webhook:
     """Returns the webhook. Raises RequestFailed if there is none with this id."""
     webhook = await ports.webhooks.webhook(webhook_id)
     if webhook is None:
@@ -131,7 +131,7 @@ async def _require_webhook(ports: "Ports", webhook_id: UUID) -> "Webhook":
     return webhook
 
 
-async def _undelivered_event_ids(ports: "Ports", webhook_id: UUID) -> list[UUID]:
+async def _undelivered_event_ids(ports: Ports, webhook_id: UUID) -> list[UUID]:
     from common.domain.events.webhook import DeliveryStatus
 
     event_ids: list[UUID] = []

@@ -105,7 +105,7 @@ async def _verify_database(settings: Settings) -> bool:
                 await guard.check()
         except NotMigrated as error:
             log.warning("waiting for the migration", reason=error.detail)
-        except (Unavailable, TimeoutError):
+        except Unavailable, TimeoutError:
             pass  # Start anyway, because the database may come back.
     return guard.is_verified
 

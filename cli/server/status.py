@@ -52,7 +52,7 @@ async def _read_status(ports: Ports, *, is_one_process: bool) -> tuple[Overview,
     overview = await read_overview(ports, is_one_process=is_one_process)
     try:
         await asyncio.wait_for(ports.queue.check(), BROKER_TIMEOUT_SECONDS)
-    except (Unavailable, WrongConfiguration, TimeoutError):
+    except Unavailable, WrongConfiguration, TimeoutError:
         summary = overview.summary
         advice = f"{summary.advice or ''} `image-processor doctor` says what is wrong with the broker.".lstrip()
         overview.summary = replace(summary, text=f"{summary.text}; the broker can't be used", advice=advice)

@@ -6,7 +6,7 @@
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator
 from contextlib import suppress
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 import httpx
 
@@ -15,8 +15,6 @@ from image_processor_client.operations import MAX_LONG_POLL_SECONDS, Operations
 from image_processor_client.service import Login, Service
 from image_processor_client.turns import POOL
 
-P = ParamSpec("P")
-T = TypeVar("T")
 # The timeout must outlast a long poll, during which the service sends nothing.
 TIMEOUT_SECONDS = 2 * MAX_LONG_POLL_SECONDS
 
@@ -49,25 +47,25 @@ class AsyncClient(Operations):
         await self.close()
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]],
-) -> "Callable[Concatenate[Client, P], T]":
+) -> Callable[Concatenate[Client, P], T]:
     """Turns a coroutine method of `Operations` into a blocking method of `Client`."""
 
     @wraps(method)
-    def call(client: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def call(client: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return run_blocking(method(client._operations, *args, **kwargs))
 
     return call
 
 
-def _blocking_iterator(
+def _blocking_iterator[**P, T](
     method: Callable[Concatenate[Operations, P], AsyncGenerator[T]],
-) -> "Callable[Concatenate[Client, P], Iterator[T]]":
+) -> Callable[Concatenate[Client, P], Iterator[T]]:
     """Turns an asynchronous generator method of `Operations` into a generator method of `Client`."""
 
     @wraps(method)
-    def iterate(client: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
+    def iterate(client: Client, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         items = method(client._operations, *args, **kwargs)
         try:
             with suppress(StopAsyncIteration):

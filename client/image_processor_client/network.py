@@ -11,14 +11,12 @@ import threading
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 
 from image_processor_client.files import AsyncBody, Body
 from image_processor_client.turns import FILES_AT_ONCE, REQUESTS_AT_ONCE, WAITS_AT_ONCE, TaskTurns, ThreadTurns
-
-T = TypeVar("T")
 
 
 class AsyncNetwork:
@@ -60,7 +58,7 @@ class AsyncNetwork:
         result = function()
         return await result if inspect.isawaitable(result) else result
 
-    async def run_slow(self, function: Callable[[], T]) -> T:
+    async def run_slow[T](self, function: Callable[[], T]) -> T:
         """Runs a slow function in a thread, so that it doesn't block the event loop."""
         return await asyncio.to_thread(function)
 
@@ -107,7 +105,7 @@ class BlockingNetwork:
     async def call_user_function(self, function: Callable[[], Any]) -> Any:
         return function()
 
-    async def run_slow(self, function: Callable[[], T]) -> T:
+    async def run_slow[T](self, function: Callable[[], T]) -> T:
         return function()
 
     def request_content(self, body: Body) -> Body:
@@ -119,7 +117,7 @@ class BlockingNetwork:
             yield
 
 
-def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_blocking[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that never suspends, and returns its result.
 
     Such a coroutine runs to its end on the first `send`, and Python delivers its result in a StopIteration.

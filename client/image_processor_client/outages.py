@@ -6,11 +6,8 @@ each call in the queue would go on to use up its own.
 
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import TypeVar
 
 from image_processor_client.errors import Unreachable
-
-T = TypeVar("T")
 
 
 class Outages:
@@ -28,7 +25,7 @@ class Outages:
             self._current = error
 
     @asynccontextmanager
-    async def guard(self, turn: AbstractAsyncContextManager[T]) -> AsyncIterator[T]:
+    async def guard[T](self, turn: AbstractAsyncContextManager[T]) -> AsyncIterator[T]:
         """Takes a turn. Raises Unreachable if an outage was found during the wait for it."""
         earlier = self._current
         async with turn as value:

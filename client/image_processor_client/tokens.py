@@ -85,7 +85,7 @@ class Tokens:
             raise Refused(response)
         try:
             return self._find_flow(response.json())
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise Unreachable(
                 f"The server at {self._service_url} is not an image processor. Check the address and its port."
             ) from None
@@ -120,7 +120,7 @@ def json_of(response: httpx.Response) -> Any:
     """Returns a response's JSON, or raises WrongServer if it has none."""
     try:
         return response.json()
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise WrongServer(describe(response)) from None
 
 

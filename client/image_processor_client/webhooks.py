@@ -39,7 +39,7 @@ def sign_webhook(body: bytes, secret: str) -> dict[str, str]:
     """
     try:
         event_id = json.loads(body)["id"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         event_id = None
     if not isinstance(event_id, str):
         raise ValueError("The body must be the JSON of an event, with a text as its id.")

@@ -8,10 +8,7 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, NamedTuple, TypeVar
-
-K = TypeVar("K")
-T = TypeVar("T")
+from typing import Any, NamedTuple
 
 HEAD_START_SECONDS = 0.25
 MAX_DEMOTED = 16
@@ -69,7 +66,9 @@ class Addresses:
         self._last = Address("", 0, "")
         self.order = AddressOrder()
 
-    async def connect(self, attempt: Callable[[Address], Coroutine[Any, Any, T]], discard: Callable[[T], object]) -> T:
+    async def connect[T](
+        self, attempt: Callable[[Address], Coroutine[Any, Any, T]], discard: Callable[[T], object]
+    ) -> T:
         """Looks the names up, and returns the first connection that `attempt` makes.
 
         See `race`.
@@ -96,7 +95,7 @@ async def look_up(host: str, port: int) -> list[str]:
     )
 
 
-async def race(
+async def race[K, T](
     candidates: Sequence[K],
     attempt: Callable[[K], Coroutine[Any, Any, T]],
     discard: Callable[[T], object],

@@ -3,7 +3,6 @@
 from collections import deque
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Generic, TypeVar
 
 from common.domain.images.image import Priority
 from common.domain.jobs.message import TRACEPARENT, JobMessage
@@ -44,10 +43,7 @@ def text_of(headers: Mapping[str, bytes | None], name: str) -> str | None:
     return (headers.get(name) or b"").decode(errors="replace") or None
 
 
-T = TypeVar("T")
-
-
-class PriorityBuffer(Generic[T]):
+class PriorityBuffer[T]:
     """A first-in, first-out queue for each priority.
 
     In memory, for one event loop.

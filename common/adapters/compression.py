@@ -34,7 +34,7 @@ def is_compressed(content_encoding: str) -> bool:
     return bool(names)
 
 
-async def decompressed(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def decompressed(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
     """Decompresses one bounded piece at a time, so a reader that stops at its limit of size ends the work.
 
     Reads every member of a gzip file. Raises OriginFailed.

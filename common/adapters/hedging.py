@@ -5,14 +5,12 @@ A silent connection looks like a slow server, so the first request goes on.
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 MAX_DELAY_SECONDS = 3.0
 
 
-async def hedge(
+async def hedge[T](
     send: Callable[[], Coroutine[Any, Any, T]],
     time_limit_seconds: float,
     may_repeat: Callable[[], bool] = lambda: True,

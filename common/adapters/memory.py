@@ -195,7 +195,7 @@ class MemoryQueue:
     def is_receiving(self) -> bool:
         return self._receivers > 0
 
-    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
+    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery]:
         """Ignores `capacity`: a message stays in its queue until the worker takes it."""
         self._receivers += 1
         try:
@@ -207,7 +207,7 @@ class MemoryQueue:
         finally:
             self._receivers -= 1
 
-    def put(self, delivery: "MemoryDelivery") -> None:
+    def put(self, delivery: MemoryDelivery) -> None:
         self._waiting.put(delivery.priority, delivery)
         self._changed.set()
 

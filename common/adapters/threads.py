@@ -7,9 +7,7 @@ from collections.abc import Callable
 from concurrent.futures import Executor
 from contextlib import suppress
 from queue import SimpleQueue
-from typing import Any, NamedTuple, TypeVar
-
-T = TypeVar("T")
+from typing import Any, NamedTuple
 
 # An object store's threads: more than the gateway lets one caller use. A thread starts when it is first needed.
 THREADS = 64
@@ -38,7 +36,7 @@ class Threads:
         self._calls: SimpleQueue[_Call | None] = SimpleQueue()
         self.close = weakref.finalize(self, self._calls.put, None)
 
-    def start(self, function: Callable[[], T]) -> asyncio.Future[T]:
+    def start[T](self, function: Callable[[], T]) -> asyncio.Future[T]:
         """Returns the call's future. A call that is cancelled before it begins is skipped."""
         if not self.close.alive:
             raise RuntimeError(f"the threads for {self._name} have ended")
@@ -78,7 +76,7 @@ def _run(call: _Call) -> None:
             loop.call_soon_threadsafe(call.settle, call.future, result, None)
 
 
-async def run_to_end(threads: Executor | None, call: Callable[[], T]) -> T:
+async def run_to_end[T](threads: Executor | None, call: Callable[[], T]) -> T:
     """Runs the call in one of the `threads` (None: the event loop's own), and returns its result.
 
     A thread can't be stopped. So a caller that is cancelled first waits for the end of the call. Then nothing runs on
@@ -87,7 +85,7 @@ async def run_to_end(threads: Executor | None, call: Callable[[], T]) -> T:
     return await wait_to_end(asyncio.get_running_loop().run_in_executor(threads, call))
 
 
-async def wait_to_end(running: asyncio.Future[T]) -> T:
+async def wait_to_end[T](running: asyncio.Future[T]) -> T:
     """Returns the result.
 
     A caller that is cancelled doesn't cancel `running`, but first waits for its end.

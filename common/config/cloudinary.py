@@ -72,7 +72,7 @@ class OnePreset(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce
         folder = value.strip("/")
         try:
             return decoded_path(quote(folder)) if folder else ""
-        except (ImageNotFound, UnicodeError):
+        except ImageNotFound, UnicodeError:
             raise ValueError("must be the name of a folder, as in visitors") from None
 
     @model_validator(mode="after")

@@ -269,7 +269,7 @@ class Settings(
         return super().signing_keys
 
     @cached_property
-    def url_parser(self) -> "UrlParser":
+    def url_parser(self) -> UrlParser:
         from common.dialects.url_parser import UrlParser
 
         return UrlParser(

@@ -239,7 +239,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         return complete_sources(sources, self._protective_preset()) if sources else {}
 
     @cached_property
-    def imgproxy(self) -> "ImgproxyConfig":
+    def imgproxy(self) -> ImgproxyConfig:
         from common.dialects.imgproxy import Config as ImgproxyConfig
 
         prefix = (self.imgproxy_path_prefix or "").strip("/")
@@ -263,7 +263,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         )
 
     @cached_property
-    def thumbor(self) -> "ThumborConfig":
+    def thumbor(self) -> ThumborConfig:
         from common.dialects.thumbor import Config as ThumborConfig
 
         key = self.thumbor_security_key

@@ -51,7 +51,7 @@ class ParsedRequest:
     is_signed: bool
     version: str = ""
     mark_paths: tuple[SourcePath, ...] = ()
-    fallback: "ParsedRequest | None" = None
+    fallback: ParsedRequest | None = None
     lifts: frozenset[Switch] = frozenset()
     has_old_key: bool = False
 
@@ -87,13 +87,13 @@ class ParsedRequest:
         return min(file.source.max_age_seconds for file in (self.source_path, *self.mark_paths))
 
     @property
-    def without_auto_encoding(self) -> "ParsedRequest":
+    def without_auto_encoding(self) -> ParsedRequest:
         """This request without any choice of quality or format that the URL leaves to the service."""
         options = replace(self.options, look=None, optimizations=Optimizations.NONE, lossless_webp=False)
         return replace(self, options=options)
 
     @cached_property
-    def for_any_file(self) -> "ParsedRequest":
+    def for_any_file(self) -> ParsedRequest:
         """The request without its file. It has the same `processing`, and URLs with equal options share it."""
         return _without_file(self.source, self.options, self.mark_paths, self.lifts, is_signed=self.is_signed)
 

@@ -89,7 +89,7 @@ class UrlParser:
         return re.compile(rf"{start}(?:[A-Za-z0-9_-]{{{characters}}}|{'|'.join(UNSIGNED)})/.")
 
     @cached_property
-    def in_production(self) -> "UrlParser":
+    def in_production(self) -> UrlParser:
         """This parser as it would be in production, where trial sources allow unsigned URLs no extra steps."""
         strict = {name: replace(each, unsigned=frozenset()) for name, each in self.sources.items() if each.is_trial}
         return replace(self, sources={**self.sources, **strict})
@@ -298,7 +298,7 @@ class UrlParser:
             file = locate(self.sources.values(), options.fallback, is_signed=request.is_signed)
             file = self.in_protected_twin(file, is_signed=request.is_signed)
             fallback = self._apply_source_rules(replace(request, source_path=file, version=""))
-        except (ImageNotFound, InvalidParameter):
+        except ImageNotFound, InvalidParameter:
             return replace(request, options=replace(options, ignored=(*options.ignored, "fallback_image_url")))
         return replace(request, fallback=fallback)
 

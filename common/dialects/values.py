@@ -55,7 +55,7 @@ class Length(NamedTuple):
         """Returns the length in pixels, on a side of so many pixels."""
         return self.number * side if self.is_relative else self.number
 
-    def at_dpr(self, dpr: Fraction) -> "Length":
+    def at_dpr(self, dpr: Fraction) -> Length:
         """Multiplies a length in pixels by the device pixel ratio. A fraction of a side stays as it is."""
         return self if self.is_relative else Length(self.number * dpr)
 

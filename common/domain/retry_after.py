@@ -14,6 +14,6 @@ def asked_seconds(retry_after: str, now: datetime) -> float:
         return float(retry_after)
     try:
         date = parsedate_to_datetime(retry_after)
-    except (ValueError, OverflowError, IndexError):
+    except ValueError, OverflowError, IndexError:
         return 0
     return (date.replace(tzinfo=date.tzinfo or UTC) - now).total_seconds()

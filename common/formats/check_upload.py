@@ -59,7 +59,7 @@ def read_header(content: Content, limits: Limits) -> Header:
         raise refusal_of(head)
     try:
         return READERS[kind](FileBytes(kind, content, limits))
-    except (TooLarge, UnsupportedMedia):
+    except TooLarge, UnsupportedMedia:
         # A signature in ASCII survives a conversion to text, but the sizes behind it don't.
         if is_converted(head):
             raise conversion_refusal() from None
@@ -130,7 +130,7 @@ def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
     try:
         header = READERS[kind](_QuickBytes(kind, content, limits))
         return _summary(header, _QuickBytes(header.kind, content, limits))
-    except (_OutOfStepsError, UnsupportedMedia):
+    except _OutOfStepsError, UnsupportedMedia:
         return None
     except TooLarge:
         if is_converted(content[:NAMED_BY]):

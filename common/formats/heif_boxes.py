@@ -47,7 +47,7 @@ class Span:
         """Returns the version and the flags that many boxes begin with."""
         return self.number(1), self.number(3)
 
-    def boxes(self) -> Iterator[tuple[bytes, "Span"]]:
+    def boxes(self) -> Iterator[tuple[bytes, Span]]:
         """Yields the name and the contents of each box.
 
         A box of length 0 reaches to the end.
@@ -69,7 +69,7 @@ class Span:
             yield name, self.part(self.at, end)
             self.at = end
 
-    def part(self, at: int, end: int) -> "Span":
+    def part(self, at: int, end: int) -> Span:
         self.spend()
         return Span(self.file, at, end)
 

@@ -36,7 +36,7 @@ class Format(StrEnum):
     RAW = "image/x-dcraw"
 
     @property
-    def traits(self) -> "Traits":
+    def traits(self) -> Traits:
         return _TRAITS[self]
 
     @property
@@ -85,7 +85,7 @@ class Format(StrEnum):
         """Whether an output of this format keeps the frames of any animation."""
         return self.traits.is_animated
 
-    def keeps_frames_of(self, given: "Format") -> bool:
+    def keeps_frames_of(self, given: Format) -> bool:
         """Whether an output of this format keeps the frames of an upload in the given one."""
         return self.is_animated or (self is given and self.traits.keeps_own_frames)
 

@@ -73,7 +73,7 @@ class Directory:
         at = self._values_at(tag, value_bytes)
         return self._data.content[at : at + min(count * value_bytes, max_count)]
 
-    def others(self) -> Iterator["Directory"]:
+    def others(self) -> Iterator[Directory]:
         """Yields the first few directories below this one, and those of the next few pages."""
         for start in self.numbers(_SUBDIRECTORIES, _MAX_DIRECTORIES):
             yield Directory(self._data, start)

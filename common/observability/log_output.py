@@ -91,7 +91,7 @@ class _Lines:
         try:
             self._stream.write(line + "\n")
             self._stream.flush()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             pass
 
     debug = info = warning = error = critical = msg

@@ -8,7 +8,6 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from itertools import chain
-from typing import TypeVar
 
 import structlog
 from prometheus_client import Counter, Gauge, Histogram
@@ -19,10 +18,8 @@ from common.domain.jobs.job import Job
 from common.observability import tracing
 from common.observability.logger import log as log
 
-M = TypeVar("M", Counter, Gauge, Histogram)
 
-
-def _from_zero(metric: M, *values: str) -> M:
+def _from_zero[M: (Counter, Gauge, Histogram)](metric: M, *values: str) -> M:
     """Creates the series for these label values at once, so that rates are right from the first event on."""
     for value in values:
         metric.labels(value)

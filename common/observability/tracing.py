@@ -74,7 +74,7 @@ def exporting(endpoint: str | None, program: str) -> Iterator[None]:
 
 
 @contextmanager
-def recording(provider: "TracerProvider") -> Iterator[None]:
+def recording(provider: TracerProvider) -> Iterator[None]:
     """Gives all spans inside the `with` block to the provider."""
     global _tracer  # one for the process, like the logger and the metrics
     before = _tracer

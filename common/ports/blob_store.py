@@ -131,7 +131,7 @@ class BlobStore(Protocol):
         Does nothing if there is none.
         """
 
-    def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+    def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str]:
         """Yields all keys, in the order of their bytes.
 
         An object that is stored or deleted meanwhile may be included or not.

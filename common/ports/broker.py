@@ -67,7 +67,7 @@ class JobSource(Protocol):
         While they can't, the worker claims jobs from the rows.
         """
 
-    def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
+    def deliveries(self, capacity: int) -> AsyncGenerator[Delivery]:
         """Yields messages without end, and connects again after an outage.
 
         No priority waits behind the backlog of another, and no backlog waits for a worker that is busy or dead.

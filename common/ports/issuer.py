@@ -27,7 +27,7 @@ class Endpoints:
     logout: str | None
 
     @classmethod
-    def of_realm(cls, issuer: str) -> "Endpoints":
+    def of_realm(cls, issuer: str) -> Endpoints:
         """Returns Keycloak's addresses, which are known without asking it."""
         base = f"{issuer}/protocol/openid-connect"
         return cls(

@@ -9,14 +9,12 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from common.domain.accounts.erasure import ErasingAccounts
 from common.domain.accounts.payer import Payer
 from common.observability.timings import Timings
 from common.runtime.coalescer import TaskQueue
-
-T = TypeVar("T")
 
 
 class Spool(Protocol):
@@ -159,7 +157,7 @@ class WorkLimits(Protocol):
         `expected_bytes`: the announced size, if any.
         """
 
-    async def in_thread(self, payer: Payer, work: Callable[[], T]) -> T:
+    async def in_thread[T](self, payer: Payer, work: Callable[[], T]) -> T:
         """Runs a function that blocks, once a thread is free for the payer."""
 
 

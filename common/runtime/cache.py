@@ -5,14 +5,10 @@ import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass
-from typing import Generic, TypeVar
-
-Key = TypeVar("Key")
-Value = TypeVar("Value")
 
 
 @dataclass(frozen=True, slots=True)
-class _Entry(Generic[Value]):
+class _Entry[Value]:
     value: Value
     size_bytes: int
     expires_at: float
@@ -20,7 +16,7 @@ class _Entry(Generic[Value]):
     subscription: ExitStack
 
 
-class Cache(Generic[Key, Value]):
+class Cache[Key, Value]:
     """Evicts the entries that were loaded first when it holds more than `max_bytes`.
 
     `size_of` returns a value's size in bytes.

@@ -5,10 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Generic, Protocol, TypeVar
-
-Key = TypeVar("Key")
-Value = TypeVar("Value")
+from typing import Any, Protocol
 
 
 class TaskQueue(Protocol):
@@ -23,7 +20,7 @@ class TaskQueue(Protocol):
         """Learns that nobody waits for the task any more, which may be a sign of overload."""
 
 
-class Coalescer(Generic[Key, Value]):
+class Coalescer[Key, Value]:
     """Runs `work(key)` once for all callers that overlap.
 
     They get the same result or error, and the next caller starts a new task.

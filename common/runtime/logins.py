@@ -6,12 +6,11 @@ A new value is taken only after its service has refused the login.
 import logging
 import re
 from collections.abc import Awaitable, Callable
-from typing import Self, TypeVar
+from typing import Self
 from urllib.parse import parse_qsl, unquote
 
 from common.errors import WrongConfiguration
 
-T = TypeVar("T")
 # A user's name and password.
 Credentials = tuple[str, str]
 _URL_LOGIN = re.compile(r"(?:[a-z+]+://)?([^:/?#]*):([^/?#]*)@")
@@ -50,7 +49,7 @@ class Login:
         self._variables = " and ".join(each.variable for each in secrets if isinstance(each, FileSecret))
         self.renewed: Credentials | None = None
 
-    async def attempt(self, call: Callable[[], Awaitable[T]], is_refusal: Callable[[Exception], bool]) -> T:
+    async def attempt[T](self, call: Callable[[], Awaitable[T]], is_refusal: Callable[[Exception], bool]) -> T:
         """Runs a call that uses `renewed`.
 
         Repeats it once if it is refused and the files hold other credentials.

@@ -3,15 +3,11 @@
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
-from typing import TypeVar
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 AT_ONCE = 8
 
 
-async def overlap(
+async def overlap[Item, Result](
     call: Callable[[Item], Awaitable[Result]], items: Iterable[Item], at_once: int = AT_ONCE
 ) -> list[Result]:
     """Returns the call's result for each item, in order.
@@ -21,9 +17,9 @@ async def overlap(
     return [result async for result in results_ahead(call, items, at_once)]
 
 
-async def results_ahead(
+async def results_ahead[Item, Result](
     call: Callable[[Item], Awaitable[Result]], items: Iterable[Item], at_once: int = AT_ONCE
-) -> AsyncGenerator[Result, None]:
+) -> AsyncGenerator[Result]:
     """Yields the call's result for each item, in order.
 
     At most `at_once` calls run or hold a result that isn't taken yet.

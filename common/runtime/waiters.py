@@ -4,16 +4,13 @@ import asyncio
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Generic, TypeVar
 
 # How many waiters for one key are woken in each iteration of the event loop. Without a limit, they would delay all
 # other requests.
 AT_ONCE = 8
 
-Key = TypeVar("Key")
 
-
-class Waiters(Generic[Key]):
+class Waiters[Key]:
     """A key says what a task waits for."""
 
     def __init__(self) -> None:

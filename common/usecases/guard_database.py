@@ -81,7 +81,7 @@ async def watch_for_clone(ports: Ports, report: Callable[[float], None] = lambda
     while True:
         try:
             is_shared = await ports.blobs.is_shared(refresh=True)
-        except (NotMigrated, Unavailable):
+        except NotMigrated, Unavailable:
             report(math.nan)
         else:
             report(is_shared)

@@ -7,7 +7,7 @@ from common.domain.images.set_aside import SET_ASIDE, SetAsideFile, folder_of_ow
 from common.ports.blob_store import BlobStore, Bucket
 
 
-async def list_set_aside(blobs: BlobStore, account: str | None = None) -> AsyncGenerator[SetAsideFile, None]:
+async def list_set_aside(blobs: BlobStore, account: str | None = None) -> AsyncGenerator[SetAsideFile]:
     """Yields the account's files, or everybody's. Raises Unavailable."""
     folder = SET_ASIDE if account is None else folder_of_owner(hash_owner(account))
     async with aclosing(blobs.keys(Bucket.RAW, folder)) as keys:

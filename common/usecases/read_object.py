@@ -3,20 +3,17 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TypeVar
 from uuid import uuid4
 
 from common.errors import BlobNotFound, StoreFault, Unreadable
 from common.ports.blob_store import BlobStore, Bucket
-
-T = TypeVar("T")
 
 # The pause after each failed read.
 PAUSES_SECONDS = (0.1, 0.3, 0.0)
 PROBES = 4
 
 
-async def read_object(blobs: BlobStore, bucket: Bucket, read: Callable[[], Awaitable[T]]) -> T:
+async def read_object[T](blobs: BlobStore, bucket: Bucket, read: Callable[[], Awaitable[T]]) -> T:
     """Returns the result of `read`, which reads one object and may be repeated.
 
     Raises Unreadable if it keeps failing while every read of another key gets a proper response. Other errors pass.

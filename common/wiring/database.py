@@ -1,7 +1,5 @@
 """Composes the stores on the database, and migrates it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Opens the adapters that check tokens and API keys."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING
 

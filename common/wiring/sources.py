@@ -1,11 +1,8 @@
 """Opens each source's origin and budget when it is first used."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import TypeVar
 
 from common.config.origin_access import own_folders, own_prefixes, private_folders, store_of
 from common.config.settings import Settings
@@ -13,10 +10,8 @@ from common.domain.sources.cloudinary import budget_name
 from common.ports.origin import Origin
 from common.ports.work_limits import RateLimiter
 
-T = TypeVar("T")
 
-
-class _OpenedOnUse(Mapping[str, T]):
+class _OpenedOnUse[T](Mapping[str, T]):
     """Opens each value when it is first read.
 
     So a worker, which reads none, imports nothing for them.

@@ -1,7 +1,5 @@
 """Opens the adapters that call addresses that users give."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from functools import cached_property

@@ -2,16 +2,13 @@
 
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from common.domain.accounts.payer import Payer
 from gateway.admission.clock import now
 from gateway.admission.losses import Losses
 
-Request = TypeVar("Request")
 
-
-class FairQueue(Generic[Request]):
+class FairQueue[Request]:
     """Payers take turns, and each payer's requests keep their order.
 
     With `losses`, a payer's newest request goes first while its oldest would probably be lost.

@@ -171,7 +171,7 @@ class ArchiveReader:
     async def aclose(self) -> None:
         await self._parts.aclose()
 
-    async def read(self, index: int) -> AsyncGenerator[bytes, None]:
+    async def read(self, index: int) -> AsyncGenerator[bytes]:
         """Yields a file.
 
         Read each one whole, and in order. Raises Unavailable, and FileLost, at the latest at the file's end.
@@ -192,7 +192,7 @@ class ArchiveReader:
                 async for chunk in chunks:
                     digest.update(chunk)
                     yield chunk
-        except (ImageNotFound, BlobNotFound, FileLost):
+        except ImageNotFound, BlobNotFound, FileLost:
             raise FileLost(lost) from None
         if digest.hexdigest() != content.sha256:
             raise FileLost(lost)
@@ -205,7 +205,7 @@ class ArchiveReader:
                 raise ImageNotFound
             return await original_of(self._ports, upload)
 
-    async def _take_parts(self, file: ArchivedFile) -> AsyncGenerator[bytes, None]:
+    async def _take_parts(self, file: ArchivedFile) -> AsyncGenerator[bytes]:
         for _ in file.parts:
             yield await anext(self._parts)
 
@@ -217,7 +217,7 @@ class ArchiveReader:
                 raise FileLost
             return b"".join([chunk async for chunk in blob.chunks])
 
-    async def _read_copy(self, content: Content) -> AsyncGenerator[bytes, None]:
+    async def _read_copy(self, content: Content) -> AsyncGenerator[bytes]:
         transfers = self._limits.transfers
         payer = self._principal.payer
         async with AsyncExitStack() as opening:

@@ -83,9 +83,7 @@ class Selections:
         await self._check_key(selection)
         return selection
 
-    async def while_key_works(
-        self, selection: ArchiveSelection, chunks: AsyncIterator[bytes]
-    ) -> AsyncGenerator[bytes, None]:
+    async def while_key_works(self, selection: ArchiveSelection, chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
         """Passes the chunks on.
 
         Raises ImageNotFound soon after the API key has stopped working, and Unavailable.

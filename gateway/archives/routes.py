@@ -165,7 +165,7 @@ async def _planned(gateway: Gateway, selection: ArchiveSelection) -> tuple[Archi
     return archive, entries, await gateway.limits.in_thread(selection.principal.payer, partial(zip_size, entries))
 
 
-async def _joined(first: bytes, others: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def _joined(first: bytes, others: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
     yield first
     async for chunk in others:
         yield chunk

@@ -51,7 +51,7 @@ def is_signed(cloud: Cloud, fields: Fields, signed_names: Collection[str]) -> bo
     """Whether `check_signature` passes."""
     try:
         check_signature(cloud, fields, signed_names)
-    except (BadRequest, Unauthorized):
+    except BadRequest, Unauthorized:
         return False
     return True
 

@@ -1,7 +1,5 @@
 """Reads bodies in JSON: small ones, and no longer than a client may take for any body."""
 
-from typing import TypeVar
-
 from fastapi import Request
 from fastapi.exceptions import RequestValidationError
 from pydantic import BaseModel, ValidationError
@@ -13,8 +11,6 @@ from gateway.http.multipart import with_min_rate
 MAX_JSON_BYTES = 4 * 1024
 MAX_ERRORS = 10
 
-M = TypeVar("M", bound=BaseModel)
-
 
 def has_body(request: Request) -> bool:
     return request.headers.get("Content-Length", "0") != "0" or "Transfer-Encoding" in request.headers
@@ -25,7 +21,7 @@ def is_json(request: Request) -> bool:
     return media_type == "application/json" or (request.method, media_type) == ("PATCH", "application/merge-patch+json")
 
 
-async def json_body(request: Request, model: type[M], max_bytes: int = MAX_JSON_BYTES) -> M:
+async def json_body[M: BaseModel](request: Request, model: type[M], max_bytes: int = MAX_JSON_BYTES) -> M:
     """Reads the request's JSON body into `model`.
 
     Raises UnsupportedMedia, TooLarge, StalledBody, and RequestValidationError, which names the field.

@@ -93,8 +93,8 @@ class _Records:
 
 
 async def zip_chunks(
-    entries: Sequence[ZipEntry], read: Callable[[int], AsyncGenerator[bytes, None]]
-) -> AsyncGenerator[bytes, None]:
+    entries: Sequence[ZipEntry], read: Callable[[int], AsyncGenerator[bytes]]
+) -> AsyncGenerator[bytes]:
     """Yields the ZIP.
 
     `read` yields the content of the entry with that index. If it raises, the ZIP gets no directory.

@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from io import FileIO
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import cast
 from uuid import UUID
 
 from common.domain.images import key_moves
@@ -28,8 +28,6 @@ from common.usecases.announce import announce_images
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.read_object import read_object
 from gateway.images.new_files import NEW_FILES
-
-T = TypeVar("T")
 
 _ADVICE = "Request the picture by its path, and use the image that then has its key."
 LOST = f"This copy's file is gone or has changed. {_ADVICE}"
@@ -143,7 +141,7 @@ async def opened_in_folder(ports: Ports, copy: Upload, part: range) -> AsyncIter
             if sha256 != copy.sha256:
                 raise FileLost(LOST)
 
-        async def chunks() -> AsyncGenerator[bytes, None]:
+        async def chunks() -> AsyncGenerator[bytes]:
             for start in range(part.start - part.start % CHUNK_BYTES, part.stop, CHUNK_BYTES):
                 chunk = await _in_thread(os.pread, file.fileno(), min(CHUNK_BYTES, copy.size_bytes - start), start)
                 if hashlib.sha256(chunk).digest() != digests[start // CHUNK_BYTES]:
@@ -237,7 +235,7 @@ async def _read_at_origin(ports: Ports, source_path: SourcePath, max_bytes: int)
     return bytes(content) if len(content) <= max_bytes else b""
 
 
-async def _in_thread(call: Callable[..., T], *arguments: object) -> T:
+async def _in_thread[T](call: Callable[..., T], *arguments: object) -> T:
     try:
         return await asyncio.to_thread(call, *arguments)
     except OSError as error:

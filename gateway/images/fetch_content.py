@@ -248,7 +248,7 @@ async def opened_in_parts(
 
 async def _read_parts(
     ports: Ports, content: Content, wanted: range, read_bytes: int, first_blob: Blob, first_request: AsyncExitStack
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yields the wanted bytes, and at the end of a whole processed picture compares its checksum.
 
     The caller has opened the first part as `first_blob`, and leaving `first_request` closes it. Each part is read
@@ -355,7 +355,7 @@ async def damaged_variant(ports: Ports, content: Content) -> VariantLost:
     return VariantLost("object store", f"the object {content.key} is damaged")
 
 
-async def read_in_slots(chunks: AsyncIterator[bytes], limit: Slots, payer: Payer) -> AsyncGenerator[bytes, None]:
+async def read_in_slots(chunks: AsyncIterator[bytes], limit: Slots, payer: Payer) -> AsyncGenerator[bytes]:
     """Holds a slot while a chunk is read, and not while it is sent."""
     while True:
         async with limit.slot(payer):

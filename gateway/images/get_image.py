@@ -8,7 +8,6 @@ import re
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TypeVar
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
@@ -27,7 +26,6 @@ POLL_SECONDS = 2.0
 # The version that the cache reports for an image that it lacks.
 _NOT_CACHED = 0
 # A client can wait for an image, or for one of its renditions.
-Awaited = TypeVar("Awaited", Image, Rendition)
 
 
 async def get_image(
@@ -98,7 +96,7 @@ def has_final_status(image: Image | Rendition) -> bool:
     return image.status.is_final
 
 
-async def wait_until_final(
+async def wait_until_final[Awaited: (Image, Rendition)](
     ports: Ports,
     read: Callable[[], Awaitable[Awaited]],
     image_id: UUID,

@@ -67,6 +67,6 @@ class PassedCall:
         try:
             async with asyncio.timeout(READ_SECONDS):
                 reports = await paid_ports(self._ports, self._limits, self._payer).reports.live_reports(GONE_AFTER)
-        except (Unavailable, TimeoutError):
+        except Unavailable, TimeoutError:
             return None
         return {each.abilities for each in reports if not each.why_unfit}

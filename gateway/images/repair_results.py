@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from datetime import timedelta
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from uuid import UUID
 
 from common.domain.accounts.payer import Party, Payer
@@ -33,7 +33,6 @@ REMEMBERED_LOSSES = 10_000
 MAX_ROUNDS = 2
 # More unreadable results than this mean a degraded store, which remakes would only load further.
 UNREADABLE_PER_MINUTE = 10
-Sent = TypeVar("Sent")
 
 
 class Loss(NamedTuple):
@@ -63,7 +62,9 @@ class ResultRepairs:
         self._damaged: Cache[str, bool] = Cache(REMEMBERED_LOSSES, LONGEST_WAIT_SECONDS)
         self._unreadable_at: dict[str, float] = {}
 
-    async def repair(self, client: Client, payer: Payer, lost: ResultLost, send: Callable[[], Awaitable[Sent]]) -> Sent:
+    async def repair[Sent](
+        self, client: Client, payer: Payer, lost: ResultLost, send: Callable[[], Awaitable[Sent]]
+    ) -> Sent:
         """Waits for a new result, and then calls `send`, which must look it up in the rows.
 
         Raises FileLost if the original is lost too, ProcessingFailed, and Unavailable.
@@ -84,7 +85,7 @@ class ResultRepairs:
         """Whether a download has just broken off, so that the next one would, too."""
         return bool(self._damaged.get(key))
 
-    async def watch(self, chunks: AsyncIterator[bytes], payer: Payer) -> AsyncGenerator[bytes, None]:
+    async def watch(self, chunks: AsyncIterator[bytes], payer: Payer) -> AsyncGenerator[bytes]:
         """Starts the repair if a loss shows only during a download, which then breaks off."""
         try:
             async for chunk in chunks:

@@ -45,7 +45,7 @@ class _File:
     payer: Payer
     size_bytes: int
     filling: asyncio.Task[bool]
-    remove: "weakref.finalize[..., VariantFiles]"
+    remove: weakref.finalize[..., VariantFiles]
     downloads: int = 0
 
 
@@ -138,7 +138,7 @@ class VariantFiles:
         file.remove()
 
 
-async def _chunks(path: Path, part: range, read_bytes: int) -> AsyncGenerator[bytes, None]:
+async def _chunks(path: Path, part: range, read_bytes: int) -> AsyncGenerator[bytes]:
     for start in range(0, len(part), read_bytes):
         read = await asyncio.to_thread(_read, path, part[start : start + read_bytes])
         for at in range(0, len(read), CHUNK_BYTES):
@@ -153,7 +153,7 @@ def _read(path: Path, part: range) -> bytes:
         return file.read(len(part))
 
 
-def _append(path: Path, content: bytearray, digest: "hashlib._Hash") -> None:
+def _append(path: Path, content: bytearray, digest: hashlib._Hash) -> None:
     digest.update(content)
     path.touch(0o600)
     with path.open("ab") as file:

@@ -41,7 +41,7 @@ async def check_links(
             continue
         try:
             await check_link(ports, limits, policy, caller, image, processing, is_preset=is_preset)
-        except (InvalidProcessing, ImageNotFound, TooLarge):
+        except InvalidProcessing, ImageNotFound, TooLarge:
             checked.append(CheckedImage(image, may_link=False))
         else:
             checked.append(CheckedImage(image, may_link=True))

@@ -55,7 +55,7 @@ class TargetPicture:
     picks_format: bool
 
     @classmethod
-    def of(cls, original: Original, processing: Processing, *, picks_format: bool) -> "TargetPicture":
+    def of(cls, original: Original, processing: Processing, *, picks_format: bool) -> TargetPicture:
         # The parser adds the rules for turning a vector image into pixels, so the target needs the same rules.
         to_render = rasterized(processing) if original.kind.is_drawn else processing
         return cls(original, processing, canonical(to_render, original, picks_format=picks_format), picks_format)
@@ -178,7 +178,7 @@ def _url_shows_target(parser: UrlParser, path: str, query: str, target: TargetPi
             # Any quality will do. Drop the quality that the service would choose, or the processings would differ.
             request = request.without_auto_encoding
         parsed_processing = request.processing(target.original)
-    except (ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing):
+    except ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing:
         return False
 
     if bool(request.options.auto_formats) != target.picks_format:

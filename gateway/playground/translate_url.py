@@ -225,6 +225,6 @@ def _unreached_width(request: ParsedRequest, original: Original, actual: Process
         requested_width, _ = requested.size_after(original.size)
         limited_width, _ = limited.size_after(original.size)
         actual_width, _ = actual.size_after(original.size)
-    except (InvalidParameter, InvalidProcessing):  # `original` is a PDF's first page, but the URL may crop another.
+    except InvalidParameter, InvalidProcessing:  # `original` is a PDF's first page, but the URL may crop another.
         return None
     return requested_width if max(limited_width, actual_width) < requested_width else None

@@ -9,7 +9,6 @@ import json
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import TypeVar
 from uuid import UUID
 
 from pydantic import TypeAdapter
@@ -20,7 +19,6 @@ from common.domain.images.label_checks import checked_key, checked_tags
 from common.errors import InvalidParameter
 from common.ports.report_store import JobPosition
 
-T = TypeVar("T")
 _TIME = "%Y%m%dT%H%M%S%f"
 
 
@@ -113,7 +111,7 @@ def _job_position(text: str) -> JobPosition:
     return JobPosition(datetime.strptime(time, _TIME).replace(tzinfo=UTC) if time else None, UUID(job_id))
 
 
-def json_in(cursor: str, shape: TypeAdapter[T], *query: str | None) -> T:
+def json_in[T](cursor: str, shape: TypeAdapter[T], *query: str | None) -> T:
     """Returns the value whose JSON `cursor_of_text` was given.
 
     Raises InvalidParameter.
@@ -125,7 +123,7 @@ def _from_hex(text: str) -> str:
     return bytes.fromhex(text).decode()
 
 
-def _read(cursor: str, parse: Callable[[str], T], query: tuple[str | None, ...]) -> T:
+def _read[T](cursor: str, parse: Callable[[str], T], query: tuple[str | None, ...]) -> T:
     position = cursor.partition(".")[0]
     if cursor_of(position, *query) == cursor:
         with suppress(ValueError):

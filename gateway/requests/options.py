@@ -1,7 +1,7 @@
 """Reads an upload's options from JSON, as tickets, direct uploads and imports send them."""
 
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from fastapi import Request
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
@@ -20,8 +20,6 @@ from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL, Edge
 
 REPLACE = "if an image with another file or other steps has the key, this one takes it over once it is completed"
 RESPECT_TRASH = "refuse the file if it was trashed at this key, even if the trash has been emptied since"
-
-M = TypeVar("M", bound=BaseModel)
 
 
 class OptionsRequest(BaseModel):
@@ -78,6 +76,6 @@ class ImportRequest(ImageRequest):
     url: str = Field(description="where the picture is; IMPORT_HOSTS has to allow its host")
 
 
-async def read_json(request: Request, model: type[M]) -> M:
+async def read_json[M: BaseModel](request: Request, model: type[M]) -> M:
     """The options may be as long as in a form."""
     return await json_body(request, model, FORM_ALLOWANCE_BYTES)

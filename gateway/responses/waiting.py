@@ -15,9 +15,10 @@ from starlette.datastructures import Headers
 
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import Image
+from common.domain.images.rendition import Rendition
 from common.observability.telemetry import WAIT_SECONDS, WAITS
 from gateway.http.streaming import disconnected
-from gateway.images.get_image import Awaited, has_final_status, wait_until_final
+from gateway.images.get_image import has_final_status, wait_until_final
 from gateway.state import Gateway
 
 LONGEST_WAIT_SECONDS = 30
@@ -34,12 +35,12 @@ def wait_seconds(headers: Headers) -> int | None:
     return min(LONGEST_WAIT_SECONDS, int(found[1])) if found else None
 
 
-def will_wait(request: Request, gateway: Gateway, payer: Payer, image: Awaited) -> bool:
+def will_wait(request: Request, gateway: Gateway, payer: Payer, image: Image | Rendition) -> bool:
     """Returns whether `awaited` would wait, if it were called now."""
     return bool(wait_seconds(request.headers)) and not image.status.is_final and gateway.limits.waits.is_free_for(payer)
 
 
-async def awaited(
+async def awaited[Awaited: (Image, Rendition)](
     request: Request,
     gateway: Gateway,
     payer: Payer,
@@ -71,7 +72,7 @@ async def awaited(
     return image, {"Preference-Applied": f"wait={seconds}"}
 
 
-async def _wait(
+async def _wait[Awaited: (Image, Rendition)](
     request: Request,
     gateway: Gateway,
     image: Awaited,
@@ -97,7 +98,7 @@ async def _wait(
         await asyncio.gather(waiting, stopping, gone, return_exceptions=True)
 
 
-async def _uninterrupted(read: Callable[[], Awaitable[Awaited]]) -> Awaited:
+async def _uninterrupted[Awaited: (Image, Rendition)](read: Callable[[], Awaitable[Awaited]]) -> Awaited:
     """Lets a running query end if the wait is cancelled.
 
     Otherwise clients could close connections to the database by leaving.

@@ -19,7 +19,7 @@ from contextlib import suppress
 from contextvars import Context
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from uuid import UUID
 
 from common.domain.images.embedded import Embedded
@@ -38,8 +38,6 @@ from common.ports.variant_store import VariantUse
 from common.runtime.overlap import overlap
 from common.usecases.announce import announce_images
 from common.usecases.record_embedded import record_embedded
-
-T = TypeVar("T")
 
 # The pause between writes.
 WRITE_SECONDS = 1.0
@@ -221,6 +219,6 @@ class SourceStorage:
         await overlap(lambda each: self._ports.blobs.delete(Bucket.PROCESSED, each.key), variants)
 
 
-def _chunked(items: list[T]) -> Iterable[list[T]]:
+def _chunked[T](items: list[T]) -> Iterable[list[T]]:
     """Splits a list into parts of at most BATCH_ROWS."""
     return (items[start : start + BATCH_ROWS] for start in range(0, len(items), BATCH_ROWS))

@@ -12,7 +12,6 @@ from typing import Literal, NamedTuple
 
 from common.domain.accounts.payer import Party, Payer
 from common.domain.images.image import RawObject, Upload
-from common.domain.images.image_keys import AnyUpload
 from common.domain.images.rendition import Failure, FailureCode, Measured
 from common.domain.processings.processing import Processing
 from common.errors import BlobNotFound, FileLost, RenderInterrupted
@@ -81,7 +80,7 @@ class FileFacts:
         """
         return bool(await self._cached_or_read(upload, "is photo"))
 
-    async def at_page(self, upload: AnyUpload, page: int, visitor: Visitor) -> AnyUpload:
+    async def at_page[AnyUpload: Upload](self, upload: AnyUpload, page: int, visitor: Visitor) -> AnyUpload:
         """Returns the upload with the width and height of this page, if it is a PDF. Other uploads are unchanged.
 
         Measuring a page costs the budget as much as a new variant.
@@ -141,7 +140,7 @@ class FileFacts:
             with temporary_paths() as new_path:
                 try:
                     content = await fetch_file(self._ports, file, new_path) if isinstance(file, RawObject) else file
-                except (BlobNotFound, RenderInterrupted):
+                except BlobNotFound, RenderInterrupted:
                     raise FileLost from None
                 header = await self._limits.in_thread(payer, partial(inspect, content, self._policy.limits))
                 return header.orientation

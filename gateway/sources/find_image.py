@@ -191,7 +191,7 @@ class PathImages:
             return True  # the path no longer shows this copy, so the next attempt finds another image
         try:
             await self._refetch_unless_recent(client, fetch)
-        except (UnsupportedMedia, TooLarge):
+        except UnsupportedMedia, TooLarge:
             if await is_stored(self._ports, upload):
                 return False
             raise

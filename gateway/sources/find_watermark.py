@@ -67,7 +67,7 @@ class Watermarks:
                 # Pictures that are made already keep a watermark outside its window, but not one that is refused.
                 view_of(STRANGER, mark.upload.standing._replace(window=ALWAYS))
                 check_format_enabled(path.source, mark.upload)
-            except (ImageNotFound, OriginRefused):
+            except ImageNotFound, OriginRefused:
                 last_mark = await self._mark_within_grace(path)
                 if last_mark is None:
                     raise
@@ -171,7 +171,7 @@ def as_watermark_errors() -> Iterator[None]:
     """
     try:
         yield
-    except (ImageNotFound, OriginRefused):
+    except ImageNotFound, OriginRefused:
         raise InvalidParameter("watermark", "there is no picture at its address") from None
     except (UnsupportedMedia, TooLarge) as error:
         raise InvalidParameter("watermark", f"its file can't be used. {error.detail}") from None

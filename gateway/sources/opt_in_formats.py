@@ -53,6 +53,6 @@ async def measure_for_source(
     bill = VisitorBill(ports, visitor, paid=1)
     try:
         return await measure_file(ports, limits, content, visitor.payer, lane, bill=bill)
-    except (UnsupportedMedia, TooLarge):
+    except UnsupportedMedia, TooLarge:
         await VisitorBill(ports, visitor).charge(UNIT_SECONDS)  # the fetch pays the first unit only if it succeeds
         raise

@@ -160,7 +160,7 @@ async def _can_name_a_file(ports: Ports, path: SourcePath) -> bool:
     try:
         async with origin.open(decoded_path(quote(path.path))):
             return True
-    except (ImageNotFound, OriginRefused):
+    except ImageNotFound, OriginRefused:
         return False
 
 

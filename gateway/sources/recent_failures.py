@@ -4,7 +4,7 @@ A purge makes it forget (see records.py).
 """
 
 import time
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.sources.source import NO_PICTURE, Source
@@ -18,15 +18,13 @@ from common.errors import (
     UnsupportedMedia,
 )
 
-Reason = TypeVar("Reason")
-
 # How long the gateway remembers that the origin has no picture at a path, unless `max_age` is less.
 MISSING_SECONDS = 60
 # How long it remembers any other failure.
 FAILURE_SECONDS = 5
 
 
-class RecentFailure(NamedTuple, Generic[Reason]):
+class RecentFailure[Reason](NamedTuple):
     """A failure that is remembered for a while.
 
     `until` is by the monotonic clock.

@@ -91,7 +91,7 @@ class PathResolver:
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 target = await self._ports.origins[requested.source.name].resolve(requested.path)
-        except (OriginFailed, TimeoutError):
+        except OriginFailed, TimeoutError:
             target = await self._last_target(requested)
         seconds = RESOLVED_SECONDS if target == requested.path else CACHED_SECONDS
         with self._records.changing_path(requested) as record:
@@ -129,5 +129,5 @@ def _can_be_key(path: str, key_prefix: str) -> bool:
     """Whether an image key can have this path. A link may lead to a name that is too long or has control codes."""
     try:
         return len(key_prefix + decoded_path(quote(path))) <= LONGEST_KEY
-    except (ImageNotFound, UnicodeError):
+    except ImageNotFound, UnicodeError:
         return False

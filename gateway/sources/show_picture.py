@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import datetime
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from uuid import UUID
 
 from common.dialects.url_parser import ParsedRequest
@@ -47,7 +47,6 @@ from gateway.uploads.accept_upload import UploadPolicy
 
 # The picture and a watermark may each have lost its file.
 MAX_REFETCHES = 2
-T = TypeVar("T")
 
 
 class ShownPicture(NamedTuple):
@@ -128,7 +127,7 @@ class SourcePictures:
         self._variants = Variants(ports, limits, self.facts, self._policy, stopping)
         self._describer = Describer(self.facts, self._variants)
 
-    async def show(
+    async def show[T](
         self, client: Client, request: ParsedRequest, respond: Callable[[ParsedRequest, ShownPicture], Awaitable[T]]
     ) -> T:
         """Finds the request's picture, passes both to `respond`, and returns the result of that call.

@@ -99,7 +99,7 @@ async def _measure_for_holder(
     try:
         measured = await measure_file(ports, limits, file.content, payer, Lane(str(payer)))
         options.check_large_enough(measured.width, measured.height)
-    except (Unavailable, InvalidParameter):
+    except Unavailable, InvalidParameter:
         with suppress(Unavailable, TicketExpired):
             await paid.tickets.release_upload(ticket.id, image_id)
         raise

@@ -66,7 +66,7 @@ async def complete_direct_upload(
         return await _complete_again(ports, limits, policy, ticket, await _image_of(ports, limits, caller, ticket))
     try:
         image = await _accept(ports, limits, policy, ticket, idempotency_key, request_id, caller.actor)
-    except (UnsupportedMedia, TooLarge, InvalidProcessing):
+    except UnsupportedMedia, TooLarge, InvalidProcessing:
         await _remove_incoming(ports, limits, ticket)
         raise
     except (BlobNotFound, TicketExpired, QuotaExceeded) as error:

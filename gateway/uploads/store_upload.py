@@ -106,7 +106,7 @@ async def store_original(ports: Ports, image: Image, file: ReceivedFile | Stored
     try:
         with span("store original", size_bytes=image.size_bytes):
             await write_original(ports, image, file, durable=durable)
-    except (ImageProcessorError, asyncio.CancelledError):
+    except ImageProcessorError, asyncio.CancelledError:
         await asyncio.shield(remove_object(ports, image))
         raise
 

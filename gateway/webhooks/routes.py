@@ -100,7 +100,7 @@ class DeliveryResource(BaseModel):
     next_attempt_at: datetime | None
 
     @classmethod
-    def of(cls, delivery: Delivery) -> "DeliveryResource":
+    def of(cls, delivery: Delivery) -> DeliveryResource:
         same = {
             name: getattr(delivery, name)
             for name in ("status", "attempts", "last_attempt_at", "last_status", "last_error")

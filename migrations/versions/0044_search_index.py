@@ -169,7 +169,7 @@ def _is_image() -> str:
 
 def create_triggers() -> None:
     """Revisions 0061 and 0071 call this too, for their new columns."""
-    watched = (*_WATCHED, "upload_id") if _has_further_rows() else _WATCHED
+    watched: tuple[str, ...] = (*_WATCHED, "upload_id") if _has_further_rows() else _WATCHED
     if _has_embedded():
         watched = (*watched, "embedded")
     add = _insert() + ";"

@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 import sqlalchemy as sa
@@ -35,7 +35,6 @@ _TIME = sa.DateTime(timezone=True)
 
 Key = tuple[str, str]  # an owner, and an image key
 Image = sa.Row[Any]
-T = TypeVar("T")
 
 IMAGES = sa.table(
     "images",
@@ -290,6 +289,6 @@ def _remember_files(versions: Iterable[Image]) -> None:
         op.get_bind().execute(adding, rows)
 
 
-def _batches(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
+def _batches[T](items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
     for start in range(0, len(items), size):
         yield items[start : start + size]

@@ -299,7 +299,7 @@ async def test_a_name_is_found_in_either_unicode_form(tmp_path, written, asked):
 @pytest.mark.parametrize("forms", [("NFC", "NFC", "NFD"), ("NFD", "NFC", "NFD"), ("NFD", "NFD", "NFC")])
 async def test_each_part_of_a_path_may_have_either_unicode_form(tmp_path, forms):
     names = ("Küche", "Geräte", "Kühlschrank.jpg")
-    write(tmp_path.joinpath(*map(unicodedata.normalize, forms, names)), b"content")
+    write(tmp_path.joinpath(*map(unicodedata.normalize, forms, names, strict=False)), b"content")
     for form in ("NFC", "NFD"):  # A folder may exist in both forms, and only one of them has the file.
         write(tmp_path / unicodedata.normalize(form, "Küche/Geräte/Herd.jpg"), b"other")
 

@@ -125,7 +125,7 @@ def _children(pool: RenderPool) -> dict[int, int]:
     for pid in tree(pool._server.pid):
         try:
             status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
         if "VmRSS" in status:
             sizes[pid] = int(status["VmRSS"].split()[0]) * 1024

@@ -26,7 +26,7 @@ FILLS = (0x11, 0xEE)
 ROOT = Path(__file__).parents[2]
 
 
-def _rendered(folder: Path, fill: int) -> "subprocess.Popen[str]":
+def _rendered(folder: Path, fill: int) -> subprocess.Popen[str]:
     environment = os.environ | {"MALLOC_PERTURB_": str(fill), "PYTHONMALLOC": "malloc"}
     return subprocess.Popen(
         [sys.executable, "-m", "tests.support.outcomes", folder],

@@ -50,7 +50,7 @@ def leaks(counts):
 
     The first count precedes the first period.
     """
-    return dict(reduce(Counter.__and__, map(_growth, counts, counts[1:], PERIODS)))
+    return dict(reduce(Counter.__and__, map(_growth, counts, counts[1:], PERIODS, strict=False)))
 
 
 def _growth(before, after, rounds):

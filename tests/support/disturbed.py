@@ -142,7 +142,7 @@ class _Port:
                     pass
                 yield entered
 
-        async def steps(*arguments: Any) -> AsyncGenerator[Any, None]:
+        async def steps(*arguments: Any) -> AsyncGenerator[Any]:
             async with aclosing(method(*arguments)) as generated:
                 while True:
                     async with self._around(what):

@@ -40,7 +40,7 @@ def engine_is_running() -> bool:
     try:
         subprocess.run(["docker", "info"], capture_output=True, check=True, timeout=20)
         subprocess.run(["docker", "compose", "version"], capture_output=True, check=True, timeout=20)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return False
     return True
 

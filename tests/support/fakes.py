@@ -146,7 +146,7 @@ class FakeBlobStore:
 
         yield Blob(size_bytes=len(content), chunks=chunks(), whole_bytes=len(self._content(bucket, key)))
 
-    async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+    async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str]:
         for key in sorted(
             key for place, key in self.objects if place is bucket and key.startswith(folder and f"{folder}/")
         ):

@@ -3,12 +3,9 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def wait_until(condition: Callable[[], T | None], what: str, seconds: float = 30) -> T:
+def wait_until[T](condition: Callable[[], T | None], what: str, seconds: float = 30) -> T:
     """Returns the first truthy result."""
     deadline = time.monotonic() + seconds
     while not (response := condition()):
@@ -18,7 +15,7 @@ def wait_until(condition: Callable[[], T | None], what: str, seconds: float = 30
     return response
 
 
-async def eventually(condition: Callable[[], Awaitable[T]], what: str, seconds: float = 30) -> T:
+async def eventually[T](condition: Callable[[], Awaitable[T]], what: str, seconds: float = 30) -> T:
     """Like `wait_until`, without blocking the event loop."""
     deadline = time.monotonic() + seconds
     while not (response := await condition()):

@@ -51,7 +51,7 @@ class Server:
     def address(self) -> str:
         return f"127.0.0.1:{self._port}"
 
-    async def __aenter__(self) -> "Server":
+    async def __aenter__(self) -> Server:
         self._server = await asyncio.start_server(self._serve, "127.0.0.1", self._port, ssl=self._tls)
         self._port = self._server.sockets[0].getsockname()[1]
         return self

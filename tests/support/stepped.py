@@ -82,7 +82,7 @@ class Stepped:
     async def _run(self, doing: Awaitable[object]) -> None:
         try:
             await doing
-        except (ImageProcessorError, Killed):
+        except ImageProcessorError, Killed:
             pass
         except BaseExceptionGroup as group:
             if rest := group.split(Killed)[1]:

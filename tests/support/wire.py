@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from tests.support.sockets import Server, proxy_to
 
 # Yields what it wants next, a number of bytes or all up to a delimiter, and is sent that.
-Reading = Generator[int | bytes, bytes, None]
+Reading = Generator[int | bytes, bytes]
 Protocol = Callable[[Callable[[str], None]], Reading]
 
 

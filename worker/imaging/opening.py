@@ -78,7 +78,7 @@ def _decoder_of(kind: Format) -> Any:
         decoder = import_module(kind.traits.decoder)
         decoder.load()
         import_module(kind.traits.optional_package or kind.traits.decoder)
-    except (ImportError, OSError):
+    except ImportError, OSError:
         raise PictureRefused(
             FailureCode.MISSING_EXTRA, missing_extra(kind), lacking=abilities.of_extra(kind.extra)
         ) from None

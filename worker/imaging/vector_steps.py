@@ -41,9 +41,9 @@ class View:
 
     size: Size
     transform: Transform = (1, 0, 0, 0, 1, 0)
-    covers: tuple[tuple[Image.Image, str, "View"], ...] = ()
+    covers: tuple[tuple[Image.Image, str, View], ...] = ()
 
-    def then(self, size: Size, transform: Transform) -> "View":
+    def then(self, size: Size, transform: Transform) -> View:
         """Returns a view of that size, with the transform applied after this view's own."""
         (a, b, c, d, e, f), (g, h, i, j, k, m) = transform, self.transform
         both = a * g + b * j, a * h + b * k, a * i + b * m + c, d * g + e * j, d * h + e * k, d * i + e * m + f
@@ -51,7 +51,7 @@ class View:
             size, both, tuple((blocks, style, place.then(size, transform)) for blocks, style, place in self.covers)
         )
 
-    def resized(self, size: Size, box: tuple[float, float, float, float] | None = None) -> "View":
+    def resized(self, size: Size, box: tuple[float, float, float, float] | None = None) -> View:
         """Returns a view that scales `box` to that size.
 
         By default, the box is the whole canvas.

@@ -82,7 +82,7 @@ async def _swap_in(ports: Ports, tally: Tally, job: Job, rendered: Result, today
         edit = await files.commit(
             job, lambda edit: swap_result(edit, job, result, new_ids, may_free=may_free, lost=lost)
         )
-    except (RemakePending, PictureRefused):
+    except RemakePending, PictureRefused:
         await files.delete_except(set())
         raise
 

@@ -4,9 +4,7 @@ worker/imaging/shared_decode.py decides which pictures are worth keeping.
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
-
-_Picture = TypeVar("_Picture")
+from typing import Any
 
 
 class LastPicture:
@@ -19,7 +17,7 @@ class LastPicture:
         self._kept: tuple[bytes, bool, Any] | None = None
         self._is_used = False
 
-    def decoded(self, data: bytes, decode: Callable[[], _Picture], *, is_p3: bool) -> _Picture:
+    def decoded[Picture](self, data: bytes, decode: Callable[[], Picture], *, is_p3: bool) -> Picture:
         """Returns the kept picture if it has this file and gamut, and otherwise calls `decode`.
 
         Nobody may change the picture.
@@ -27,7 +25,7 @@ class LastPicture:
         Only a render's first picture is kept, because the render holds that one in memory anyway.
         """
         if self._kept and self._kept[:2] == (data, is_p3):
-            picture: _Picture = self._kept[2]
+            picture: Picture = self._kept[2]
         elif self._is_used:
             return decode()
         else:

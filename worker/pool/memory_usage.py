@@ -40,6 +40,6 @@ class PrivateMemory:
                 rollup = (self._folder / "smaps_rollup").read_bytes()
                 self._bytes = 1024 * int(rollup.partition(b"Private_Dirty:")[2].split()[0])
                 self._pages_then = pages
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return None
         return self._bytes + added

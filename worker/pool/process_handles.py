@@ -166,7 +166,7 @@ class RenderProcess:
             if self.memory is None and not await self._starts():
                 return False
             response = await self.response(START_SECONDS)
-        except (EOFError, BlockingIOError, TimeoutError):
+        except EOFError, BlockingIOError, TimeoutError:
             return False
         self.is_sandboxed &= response is not False
         return isinstance(response, bool)
@@ -186,7 +186,7 @@ class RenderProcess:
         """The first line can be trusted, because the process hasn't read a picture yet."""
         try:
             line = await self._line(START_SECONDS)
-        except (EOFError, TimeoutError):
+        except EOFError, TimeoutError:
             self._server.kill()  # it has ended, or it hangs
             return False
         self._server.close_passed(self._number)

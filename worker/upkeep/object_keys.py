@@ -67,6 +67,6 @@ async def is_whole(ports: Ports, row: Entry) -> bool:
     try:
         for bucket, key in needed_objects(row):
             await read_object(ports.blobs, bucket, partial(try_open, bucket, key))
-    except (BlobNotFound, Unreadable):
+    except BlobNotFound, Unreadable:
         return False
     return True

@@ -208,7 +208,7 @@ class Survey:
             self.suspects.damaged_images.add(batch.rows[row_id].original.id)
 
 
-async def _recorded_keys(ports: Ports) -> AsyncGenerator[str, None]:
+async def _recorded_keys(ports: Ports) -> AsyncGenerator[str]:
     after = None
     while variants := await ports.upkeep.scan_variants(after, VARIANTS_AT_ONCE):
         for variant in variants:
@@ -224,7 +224,7 @@ def _note_variant(variants: list[VariantId], key: str) -> None:
 class _Keys:
     """Reads keys once, in their order."""
 
-    def __init__(self, keys: AsyncGenerator[str, None]) -> None:
+    def __init__(self, keys: AsyncGenerator[str]) -> None:
         self._keys = keys
         self._next: str | None = None
 

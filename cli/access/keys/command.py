@@ -93,7 +93,7 @@ The command lists those tickets and webhooks.
     _print_consequences(revocation)
 
 
-def _print_consequences(revocation: "Revocation") -> None:
+def _print_consequences(revocation: Revocation) -> None:
     """Lists the upload tickets and the webhooks that were made with the revoked key, and stop with it."""
     if revocation.ticket_ids:
         typer.echo("These tickets and direct uploads have ended:")
@@ -144,7 +144,7 @@ def _prepare_folder(data: Path) -> None:
         migrate_folder(settings)
 
 
-def _stored_account(settings: "Settings", account: str) -> str:
+def _stored_account(settings: Settings, account: str) -> str:
     """Returns the account under which the images are stored.
 
     `standalone` stores a demo user's images under the `sub` of that user's tokens. So in its folders, a login name such

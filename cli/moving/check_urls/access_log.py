@@ -137,7 +137,7 @@ def _parse_text(line: str, status: str = "") -> LogEntry | None:
 def _parse_json(line: str) -> LogEntry | None:
     try:
         record = json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
     # Docker wraps each line that a container prints.

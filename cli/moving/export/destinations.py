@@ -14,7 +14,7 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 from uuid import uuid4
 
 from cli.messages import WrongUsage
@@ -81,7 +81,7 @@ class FolderDestination:
         await self.put(path, duplicate, content_type)
 
 
-Destination: TypeAlias = "FolderDestination | BucketDestination"
+type Destination = FolderDestination | BucketDestination
 
 
 @asynccontextmanager

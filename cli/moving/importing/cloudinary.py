@@ -131,7 +131,7 @@ def _parse_python_value(cell: str) -> object:
     try:
         with warnings.catch_warnings(action="ignore"):
             return ast.literal_eval(cell) if len(cell) <= LONGEST_PARSED_CELL else cell
-    except (ValueError, SyntaxError, TypeError, MemoryError, RecursionError):
+    except ValueError, SyntaxError, TypeError, MemoryError, RecursionError:
         return cell
 
 

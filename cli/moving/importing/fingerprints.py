@@ -34,7 +34,7 @@ class Fingerprints:
         self._database: sqlite3.Connection | None = None
 
     @classmethod
-    def beside(cls, report: Path) -> "Fingerprints":
+    def beside(cls, report: Path) -> Fingerprints:
         """Returns the record in a report's folder. A report that goes to a pipe or a device has none."""
         return cls(report.resolve().with_name(FILE_NAME) if report.is_file() else None)
 

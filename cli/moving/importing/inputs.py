@@ -68,7 +68,7 @@ async def open_source(
         yield _export_or_folder(Path(location), exclude, opt_ins)
 
 
-async def _export_or_bucket(bucket: "S3Folder", scratch: Path) -> ImportSource:
+async def _export_or_bucket(bucket: S3Folder, scratch: Path) -> ImportSource:
     """Returns the export in the bucket if there is one, and otherwise the plain bucket.
 
     An export's manifest and its other bookkeeping files are downloaded to `scratch`.

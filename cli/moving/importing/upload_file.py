@@ -99,7 +99,7 @@ class Uploader:
             return self._options.renditions
         try:
             header = await asyncio.to_thread(inspect, file, Limits(takes_large_jpegs=True, takes_large_animations=True))
-        except (UnsupportedMedia, TooLarge):
+        except UnsupportedMedia, TooLarge:
             return entry.hiding.first  # only the service can measure a PDF or a video
         return entry.hiding.fitted(header.kind, header.upright_size).first
 

@@ -194,7 +194,7 @@ class PushReport:
             typer.echo(printable(line), err=is_error)
 
 
-def _advance(progress: "Progress", *, has_taken_time: bool) -> None:
+def _advance(progress: Progress, *, has_taken_time: bool) -> None:
     """Moves the bar on by one file."""
     task = progress.tasks[0]
     if has_taken_time:

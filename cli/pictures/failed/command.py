@@ -80,7 +80,7 @@ def list_(
     is_table = sys.stdout.isatty() and not as_json
     image_ids: list[UUID] = []
 
-    async def read(ports: "Ports") -> None:
+    async def read(ports: Ports) -> None:
         async with aclosing(find_failed(ports, criteria)) as jobs:
             async for job in jobs:
                 if is_table and not image_ids:
@@ -144,7 +144,7 @@ so you can repeat the
         )
     settings = quiet_settings(data)
 
-    async def find(ports: "Ports") -> list[_JobToRetry]:
+    async def find(ports: Ports) -> list[_JobToRetry]:
         async with aclosing(find_failed(ports, replace(criteria, skips_cancelled=True))) as jobs:
             # A job is found twice if the user gives both its id and its image's id.
             by_id = {
@@ -174,14 +174,14 @@ def _retry_summary(jobs: list[_JobToRetry]) -> str:
     return f"{amount} to retry ({codes})."
 
 
-def _queue_again(settings: "Settings", job_ids: list[UUID]) -> None:
+def _queue_again(settings: Settings, job_ids: list[UUID]) -> None:
     """Queues the jobs again, and prints how many were queued."""
     from cli.pictures.failed.format_jobs import count_phrase
     from common.usecases.retry_jobs import retry_jobs
 
     retried_image_ids: list[UUID] = []
 
-    async def queue_jobs(ports: "Ports") -> None:
+    async def queue_jobs(ports: Ports) -> None:
         async for job in retry_jobs(ports, job_ids):
             retried_image_ids.append(job.image_id)
 

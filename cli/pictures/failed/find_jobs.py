@@ -92,7 +92,7 @@ def _placeholder_job(image: Image) -> Job:
     return replace(job, upload=image)
 
 
-async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job, None]:
+async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job]:
     """Yields the matching jobs, the newest upload first.
 
     Raises Unavailable.

@@ -120,15 +120,15 @@ def _undo_command(owner: str, data: Path | None, since: datetime) -> list[str]:
     return [*command, "--code=cancelled", f"--owner={owner}", f"--failed-since={since.isoformat()}"]
 
 
-def _database_time(settings: "Settings") -> datetime:
+def _database_time(settings: Settings) -> datetime:
     """Returns the time by the clock that stamps the jobs, from which this machine's clock may differ."""
     return run_with_ports(settings, lambda ports: ports.upkeep.now())
 
 
-def _apply_to_all_pages(settings: "Settings", page_action: PageAction, selection: JobSelection) -> int:
+def _apply_to_all_pages(settings: Settings, page_action: PageAction, selection: JobSelection) -> int:
     """Calls `page_action` for each page of the selection, and returns the sum of its counts."""
 
-    async def apply_to_all(ports: "Ports") -> int:
+    async def apply_to_all(ports: Ports) -> int:
         total, cursor = await page_action(ports, selection, None)
         while cursor:
             page_count, cursor = await page_action(ports, selection, cursor)

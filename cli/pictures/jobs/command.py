@@ -32,10 +32,10 @@ app = Commands("List, retry and cancel jobs.")
 class JobPage:
     """The jobs to list, with their owners' names by account, and their images by id."""
 
-    jobs: list["JobResource"]
+    jobs: list[JobResource]
     has_more: bool
     owner_names: dict[str, str]
-    images: dict[UUID, "Image"]
+    images: dict[UUID, Image]
 
 
 @app.command("list")
@@ -61,7 +61,7 @@ def list_(
         typer.echo(f"The list ends after {counted(limit, 'job')}. Use --limit or --owner to see others.", err=True)
 
 
-async def _read_page(ports: "Ports", state: ListedState, owner: str | None, limit: int) -> JobPage:
+async def _read_page(ports: Ports, state: ListedState, owner: str | None, limit: int) -> JobPage:
     from gateway.accounts.read_names import known_names
     from gateway.jobs.list_jobs import list_jobs
 
@@ -86,7 +86,7 @@ def _print_table(page: JobPage) -> None:
         typer.echo(f"    {printable(_format_notes(job))}")
 
 
-def _format_notes(job: "JobResource") -> str:
+def _format_notes(job: JobResource) -> str:
     """Returns the job's steps, worker, last error and next attempt, as far as it has them."""
     notes = []
     if job.processing:
@@ -100,7 +100,7 @@ def _format_notes(job: "JobResource") -> str:
     return "  ".join(notes)
 
 
-def _to_json(job: "JobResource", image: "Image | None") -> str:
+def _to_json(job: JobResource, image: Image | None) -> str:
     """Returns the job as JSON, with its image's key and tags. `image` is None for an image just deleted."""
     labels = {"key": image.key if image else None, "tags": image.tags if image else ()}
     return json.dumps(job.model_dump(mode="json") | labels)

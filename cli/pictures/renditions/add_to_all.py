@@ -64,7 +64,7 @@ async def add_to_all(
     force: bool = False,
     is_preset: bool = False,
     on_skip: Callable[[Image, str], None] = lambda *_: None,
-) -> AsyncGenerator[Totals, None]:
+) -> AsyncGenerator[Totals]:
     """Adds the rendition to each image, the oldest first, at low priority.
 
     Yields the progress after each page of images.

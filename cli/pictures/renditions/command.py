@@ -75,7 +75,7 @@ def add(
     steps = session.parse_steps(processing)
     latest_totals: Totals | None = None
 
-    async def run(ports: "Ports") -> None:
+    async def run(ports: Ports) -> None:
         nonlocal latest_totals
         started_at = datetime.now(UTC)
         first_upload_time = session.selection.since
@@ -116,7 +116,7 @@ def _bar_position(upload_time: datetime, start: datetime, end: datetime) -> int:
     return round(PROGRESS_BAR_STEPS * (upload_time - start).total_seconds() / whole_seconds)
 
 
-def _summary(totals: "Totals") -> str:
+def _summary(totals: Totals) -> str:
     skipped = f"; {totals.skipped} skipped" if totals.skipped else ""
     refused = f", and {counted(totals.refused, 'image')} can't have it" if totals.refused else ""
     return f"{counted(totals.added, 'image')} will get it; {totals.already_present} had it already{skipped}{refused}."

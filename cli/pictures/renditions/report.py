@@ -5,13 +5,11 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from datetime import timedelta
-from typing import TypeVar
 
 from cli.messages import counted
 from common.domain.images.image import Upload
 from common.errors import Archived, TryLater, Unreadable, readable_size
 
-T = TypeVar("T")
 RETRY_SECONDS = 2.0
 # An outage is mentioned at most once in this time.
 OUTAGE_NOTICE_SECONDS = 30
@@ -78,7 +76,7 @@ class Report:
         self.failed.add(cause or detail)
         self.print_about(image, f"failed: {detail}")
 
-    async def retry(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def retry[T](self, call: Callable[[], Awaitable[T]]) -> T:
         """Repeats the call for as long as the database or another service is down, and tells the user of the wait.
 
         Unreadable and Archived are raised at once. They concern only one file, so waiting would stall all others.
@@ -86,7 +84,7 @@ class Report:
         while True:
             try:
                 return await call()
-            except (Unreadable, Archived):
+            except Unreadable, Archived:
                 raise
             except TryLater as error:
                 if time.monotonic() >= self._next_outage_notice_at:

@@ -147,7 +147,7 @@ class TaskRunner:
         """Starts a task and adds it to the pending tasks, or counts its outcome if it has one at once."""
         try:
             freed_bytes = await self._report.retry(partial(self._try_start, task))
-        except (NotMigrated, WrongConfiguration):
+        except NotMigrated, WrongConfiguration:
             raise
         except ImageChanged:
             self._report.skipped.add(CHANGED_MEANWHILE)

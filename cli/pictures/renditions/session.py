@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import typer
 
@@ -31,7 +31,6 @@ from common.ports.blob_store import Bucket
 from gateway.requests.parameters import resolved
 from gateway.state import rendition_policy
 
-T = TypeVar("T")
 # The code by which shells report Ctrl-C.
 EXIT_INTERRUPTED = 130
 
@@ -109,7 +108,7 @@ class Session:
         with _as_bad_parameter():
             return resolved(text, self._settings)
 
-    def run(self, work: Callable[[Ports], Awaitable[T]], *, only_reads: bool = False, resume_hint: str = "") -> T:
+    def run[T](self, work: Callable[[Ports], Awaitable[T]], *, only_reads: bool = False, resume_hint: str = "") -> T:
         """Opens the installation, and runs `work` with its ports. Exits at Ctrl-C.
 
         After Ctrl-C, the user is told to run the same command again. `resume_hint` ends that sentence, as in

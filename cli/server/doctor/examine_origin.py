@@ -88,7 +88,7 @@ async def _sends_file_for_missing_path(origin: Origin) -> bool:
     try:
         async with origin.open(NO_SUCH_FILE):
             return True
-    except (ImageNotFound, OriginRefused):
+    except ImageNotFound, OriginRefused:
         return False
 
 

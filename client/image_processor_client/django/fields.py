@@ -72,7 +72,7 @@ class PictureFile(ImageFieldFile):
     # Set when measuring has failed, so that the same form doesn't ask the service again.
     measuring_failed = False
 
-    def save(self, name: str, content: "File[Any]", save: bool = True) -> None:
+    def save(self, name: str, content: File[Any], save: bool = True) -> None:
         """Saves the file in the service.
 
         The other storage is bypassed for safety. It accepts any file unchecked, and would serve an uploaded SVG with
@@ -131,7 +131,7 @@ class PictureFile(ImageFieldFile):
                     picture.format != "TIFF" and picture.getexif().get(EXIF_ORIENTATION_TAG) in SIDEWAYS_ORIENTATIONS
                 )
                 return (height, width) if is_sideways else (width, height)
-        except (OSError, ValueError, SyntaxError, Image.DecompressionBombError):
+        except OSError, ValueError, SyntaxError, Image.DecompressionBombError:
             return None
         finally:
             self.seek(0)

@@ -201,7 +201,7 @@ class ImageProcessorStorage(Storage):
             raise FileExistsError(saved_name)
         return saved_name
 
-    def _save(self, name: str, content: "File[bytes]") -> str:
+    def _save(self, name: str, content: File[bytes]) -> str:
         """Uploads a picture. Django's `save` calls this with a name that it has found to be free."""
         name = normalize_name(name)
         try:
@@ -259,7 +259,7 @@ class ImageProcessorStorage(Storage):
             self.client.delete(image["id"])
         return image
 
-    def _open(self, name: str, mode: str = "rb") -> "File[bytes]":
+    def _open(self, name: str, mode: str = "rb") -> File[bytes]:
         if other := self.other_storage_of(name):
             return other.open(normalize_name(name), mode)
         is_writing = any(letter in mode for letter in "wax")

@@ -16,7 +16,7 @@ SORTED_AT_ONCE = 10_000
 READ_BYTES = 4096
 
 
-def sorted_files(folder: str) -> Generator[str, None, None]:
+def sorted_files(folder: str) -> Generator[str]:
     """Yields the files' paths within the folder, in the order of their bytes.
 
     Follows no link to a folder.
@@ -49,7 +49,7 @@ def has_files(folder: str, except_in: str) -> bool:
 def _files_in(folder: bytes, prefix: bytes) -> Iterator[bytes]:
     try:
         entries = os.scandir(folder)
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, PermissionError:
         return  # a delete has just emptied it, or it is somebody else's, such as lost+found
     with entries:
         for entry in entries:

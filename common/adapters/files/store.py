@@ -20,7 +20,7 @@ from functools import partial
 from io import BufferedWriter, FileIO
 from itertools import islice
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 from uuid import uuid4
 
 from common.adapters.files.listing import sorted_files
@@ -29,8 +29,6 @@ from common.adapters.threads import THREADS, Threads, wait_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, StoreFault, Unavailable
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head, UploadLink
 from common.runtime.disk import flush_to_disk
-
-T = TypeVar("T")
 
 # The file with a random id that a server's data folder shares with its backups.
 BACKUP_ID = "backup.id"
@@ -145,7 +143,7 @@ class FileBlobStore:
 
         await self._call(remove)
 
-    async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+    async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str]:
         root = self._root / bucket
         may_be_new = bool(folder) and not self._has_buckets
         # Perhaps the store isn't mounted. A new one has originals before it has results.
@@ -224,7 +222,7 @@ class FileBlobStore:
             file.seek(part.start)
         return file, os.fstat(file.fileno()).st_size
 
-    async def _chunks(self, origin: BinaryIO, size: int, read_bytes: int) -> AsyncGenerator[bytes, None]:
+    async def _chunks(self, origin: BinaryIO, size: int, read_bytes: int) -> AsyncGenerator[bytes]:
         while size:
             read = await self._call(partial(origin.read, min(read_bytes, size)))
             if not read:
@@ -279,7 +277,7 @@ class FileBlobStore:
             if folder == self._root:
                 break
 
-    async def _call(self, call: Callable[[], T]) -> T:
+    async def _call[T](self, call: Callable[[], T]) -> T:
         """Runs the call in a thread, and translates the system's errors."""
         try:
             return await wait_to_end(self._threads.start(call))

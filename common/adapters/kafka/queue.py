@@ -50,7 +50,7 @@ class KafkaQueue:
     def is_receiving(self) -> bool:
         return any(member.is_receiving for member in self._members)
 
-    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
+    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery]:
         """Joins the consumer group, and yields its messages.
 
         Raises WrongConfiguration if topics are missing and can't be created.

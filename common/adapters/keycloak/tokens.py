@@ -258,7 +258,7 @@ def _decode(part: str) -> bytes:
 def _decode_object(part: str) -> dict[str, Any]:
     try:
         value = json.loads(_decode(part))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         value = None
     if not isinstance(value, dict):
         raise Unauthorized("The token is not a signed JWT.")

@@ -17,15 +17,13 @@ from email.utils import formatdate
 from functools import partial
 from io import FileIO
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from common.adapters.origins import silence_limit, time_limit
 from common.adapters.origins.folder_root import FolderRoot
 from common.adapters.threads import Threads
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import FilePart, LocalFile, OriginFile, PartRequest
-
-T = TypeVar("T")
 
 PIECE_BYTES = 1024 * 1024
 # Each origin has threads of its own, so that a drive that hangs doesn't delay the other origins.
@@ -122,7 +120,7 @@ class FolderOrigin:
         async with time_limit(self._time_limit_seconds):
             await self._in_thread(self._root.check_not_empty)
 
-    async def _file_chunks(self, path: str, first_piece: _Piece) -> AsyncGenerator[bytes, None]:
+    async def _file_chunks(self, path: str, first_piece: _Piece) -> AsyncGenerator[bytes]:
         """Yields a whole file, whose first piece is read already."""
         yield first_piece.content
         for offset in range(PIECE_BYTES, first_piece.file_bytes, PIECE_BYTES):
@@ -136,7 +134,7 @@ class FolderOrigin:
 
     async def _part_chunks(
         self, file: FileIO, status: os.stat_result, part: range, piece_bytes: int
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yields a range of an open file."""
 
         def read(offset: int) -> bytes:
@@ -148,7 +146,7 @@ class FolderOrigin:
                 content = await self._in_thread(read, offset)
             yield content
 
-    async def _in_thread(self, call: Callable[..., T], *arguments: object) -> T:
+    async def _in_thread[T](self, call: Callable[..., T], *arguments: object) -> T:
         """Runs a blocking call, and translates its OSError into the port's errors."""
         try:
             return await self._threads.start(partial(call, *arguments))

@@ -17,14 +17,11 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from io import FileIO
 from pathlib import Path
-from typing import TypeVar
 
 from common.adapters.files.store import BACKUP_ID
 from common.domain.sources.ignored_files import is_ignored_path
 from common.domain.sources.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed
-
-T = TypeVar("T")
 
 _MISSING_FILE_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG, errno.EILSEQ)
 # With O_PATH, a folder needn't be readable. Only Linux has that flag.
@@ -55,7 +52,7 @@ class FolderRoot:
         self._excluded_folders = [str(each) for each in excluded_folders]
         self._dot_folders = dot_folders
 
-    def use_file(self, path: str, use: Callable[[int, str], T]) -> T:
+    def use_file[T](self, path: str, use: Callable[[int, str], T]) -> T:
         """Opens a file, returns the result of `use`, and closes the file. Raises ImageNotFound.
 
         `use` gets the file's descriptor, and the Unicode form of the path under which the file was found.

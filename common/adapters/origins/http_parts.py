@@ -101,7 +101,7 @@ async def read_beginning(chunks: AsyncIterator[bytes]) -> bytes:
     return beginning
 
 
-async def with_beginning(beginning: bytes, chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def with_beginning(beginning: bytes, chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
     """Yields the whole body again, after `read_beginning` has taken its first bytes."""
     yield beginning
     del beginning  # Free these bytes now, or a stalled download would keep them in memory.
@@ -139,7 +139,7 @@ def _extent_of(head: ResponseHead, requested_range: ByteRange | None) -> _Extent
 
 async def _length_checked_chunks(
     body: AsyncIterator[bytes], size_bytes: int | None, silence_seconds: float
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yields the body's chunks. Raises OriginFailed if the body stalls, or doesn't have `size_bytes`.
 
     The last chunk is held back until the body has ended, so that a body that is too long never looks complete.

@@ -48,5 +48,5 @@ def _is_internal(host: str) -> bool:
     try:
         # This also reads short forms, such as 127.1.
         return not ip_address(host if ":" in host else socket.inet_aton(host)).is_global
-    except (ValueError, OSError):
+    except ValueError, OSError:
         return _INTERNAL_NAME.fullmatch(host) is not None

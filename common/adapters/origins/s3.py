@@ -224,7 +224,7 @@ class S3Origin:
 
     async def _read_body(
         self, response: S3Response, note_progress: Callable[[], None] = lambda: None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yields the chunks of a response. Raises OriginFailed after a network error."""
         try:
             while chunk := await response.piece(CHUNK_BYTES):

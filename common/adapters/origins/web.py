@@ -297,9 +297,7 @@ def _head_of(response: ClientResponse) -> ResponseHead:
     return ResponseHead(response.status, headers)
 
 
-async def _read_body(
-    response: Response, note_progress: Callable[[], None] = lambda: None
-) -> AsyncGenerator[bytes, None]:
+async def _read_body(response: Response, note_progress: Callable[[], None] = lambda: None) -> AsyncGenerator[bytes]:
     """Yields the chunks of a response. Raises OriginFailed after a network error."""
     try:
         async for chunk in response.body:

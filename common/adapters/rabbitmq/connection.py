@@ -39,7 +39,7 @@ CHECK_SECONDS = 5.0
 LOGIN_SECONDS = 0.5
 
 
-async def open_session(broker: BrokerAddress, name: str, time_limit_seconds: float) -> "Session":
+async def open_session(broker: BrokerAddress, name: str, time_limit_seconds: float) -> Session:
     """Connects to a node, then declares or checks the exchanges and queues.
 
     RabbitMQ's console lists the connection under `name`. Raises Unavailable or WrongConfiguration.

@@ -83,7 +83,7 @@ class Consumer:
     def is_receiving(self) -> bool:
         return self._receiving == set(Priority)
 
-    async def deliveries(self, capacity: int) -> AsyncGenerator[RabbitMqDelivery, None]:
+    async def deliveries(self, capacity: int) -> AsyncGenerator[RabbitMqDelivery]:
         """Yields the messages of all queues, those of each priority in turn.
 
         Raises WrongConfiguration.

@@ -22,7 +22,7 @@ def _time(value: bytes) -> tuple[int, datetime | None]:
     """Returns None instead of a time that doesn't exist."""
     try:
         return decode.timestamp(value)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return 8, None
 
 

@@ -73,7 +73,7 @@ class RabbitMqQueue:
         message.expiration = DEAD_LETTER_TTL
         await self._publish(DEAD_LETTERS, "", message)
 
-    def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
+    def deliveries(self, capacity: int) -> AsyncGenerator[Delivery]:
         """Yields the messages that the broker delivers.
 
         Raises WrongConfiguration if a queue on the broker has other arguments than this program declares.

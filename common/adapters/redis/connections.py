@@ -86,7 +86,7 @@ class RedisServers:
 
     def _pool(self, open_socket: _SocketOpener, options: dict[str, Any]) -> BlockingConnectionPool:
         host, port = self._url.hosts[0]
-        transport = {"host": host, "port": port, "open_socket": open_socket, "ssl_context": self._tls}
+        transport: dict[str, Any] = {"host": host, "port": port, "open_socket": open_socket, "ssl_context": self._tls}
         return BlockingConnectionPool(connection_class=_Connection, **_DEFAULTS | options | transport)
 
     async def _find_primary(self) -> Host:

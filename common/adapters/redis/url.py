@@ -115,7 +115,7 @@ def _usable_url(variable: str, url: str, *, has_sentinels: bool) -> str:
         try:
             # opens no socket
             BlockingConnectionPool.from_url(f"rediss://?{urlencode({name: value})}").make_connection()  # type: ignore[no-untyped-call]
-        except (ValueError, RedisError):
+        except ValueError, RedisError:
             raise WrongConfiguration(
                 variable, f"correct or remove the parameter {name}; redis-py refuses its value"
             ) from None

@@ -46,7 +46,7 @@ class RedisQueue:
     async def check(self) -> None:
         await self._streams.create()
 
-    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
+    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery]:
         arrived: deque[RedisDelivery] = deque()
         try:
             while True:

@@ -3,11 +3,10 @@
 from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
 from decimal import Decimal
-from typing import Any, TypeVar
+from typing import Any
 
 from sqlalchemy import DateTime, Dialect, Numeric, RowMapping, Text, TypeDecorator
 
-T = TypeVar("T")
 Row = RowMapping | Mapping[str, Any]
 
 
@@ -15,7 +14,7 @@ def first_or_none(rows: Iterable[Row]) -> Row | None:
     return next(iter(rows), None)
 
 
-def first_as(convert: Callable[[Row], T], rows: Iterable[Row]) -> T | None:
+def first_as[T](convert: Callable[[Row], T], rows: Iterable[Row]) -> T | None:
     """Returns the first row, converted, or None if there is no row."""
     row = first_or_none(rows)
     return None if row is None else convert(row)

@@ -157,7 +157,7 @@ class HttpWebClient:
     async def _addresses(self, share: Share, host: str, port: int) -> list[str]:
         try:
             addresses = await share.look_up(lambda: self._look_up(host, port))
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             addresses = []
         addresses = list(addresses)[:MAX_ADDRESSES]
         if host not in self._private_hosts:

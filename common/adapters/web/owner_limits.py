@@ -7,7 +7,6 @@ import asyncio
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor
-from typing import Generic, TypeVar
 
 from common.adapters.threads import run_to_end
 
@@ -19,8 +18,6 @@ REST_FACTOR = 4
 QUICK_LOOKUP_SECONDS = 0.002
 QUICK_TLS_SECONDS = 0.01
 PAUSE_FACTOR = 20
-
-T = TypeVar("T")
 
 
 class Share:
@@ -37,13 +34,15 @@ class Share:
         async with self._reading:
             await asyncio.sleep(0)
 
-    async def look_up(self, work: Callable[[], T]) -> T:
+    async def look_up[T](self, work: Callable[[], T]) -> T:
         return await self._compute(work, self._lookups, QUICK_LOOKUP_SECONDS, LOOKUPS_AT_ONCE)
 
-    async def decode_tls(self, work: Callable[[], T]) -> T:
+    async def decode_tls[T](self, work: Callable[[], T]) -> T:
         return await self._compute(work, self._decoding, QUICK_TLS_SECONDS, 1)
 
-    async def _compute(self, work: Callable[[], T], slots: asyncio.Semaphore, quick_seconds: float, at_once: int) -> T:
+    async def _compute[T](
+        self, work: Callable[[], T], slots: asyncio.Semaphore, quick_seconds: float, at_once: int
+    ) -> T:
         """Runs `work` in a thread.
 
         It holds its slot until the pause after it is over.
@@ -64,7 +63,7 @@ class Share:
         slots.release()
 
 
-class _Timed(Generic[T]):
+class _Timed[T]:
     """A call that notes how much CPU time its thread took, also if it raises."""
 
     def __init__(self, call: Callable[[], T]) -> None:

@@ -45,7 +45,7 @@ class ResponseReader:
             raise httpcore.RemoteProtocolError
         return self._parsed.response
 
-    async def body(self) -> AsyncGenerator[bytes, None]:
+    async def body(self) -> AsyncGenerator[bytes]:
         """Yields the body.
 
         Its framing may be about as long as its content, so a limit on the content limits both.
@@ -72,7 +72,7 @@ class ResponseReader:
         piece = await self._stream.read(max_bytes)
         try:
             self._parsed.parser.feed_data(self._length_filter.feed(piece))
-        except (HttpParserError, HttpParserUpgrade):
+        except HttpParserError, HttpParserUpgrade:
             self._is_malformed = True
         await self._share.give_way()
         return len(piece)

@@ -8,7 +8,6 @@ them down, too.
 import ssl
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 import httpcore
 
@@ -17,8 +16,6 @@ from common.adapters.web.owner_limits import Share
 # All that is read from a server for the handshake, or for one read. Certificates usually take a fifth of it, and a
 # record half.
 MAX_BYTES = 32 * 1024
-
-T = TypeVar("T")
 
 
 async def start_tls(
@@ -54,7 +51,7 @@ class _TlsStream(httpcore.AsyncNetworkStream):
         self._tls.write(buffer)
         await self._below.write(self._to_send.read())
 
-    async def _until_done(self, attempt: Callable[[], T]) -> T:
+    async def _until_done[T](self, attempt: Callable[[], T]) -> T:
         """Repeats the attempt with more of the server's bytes until it succeeds.
 
         The last of a handshake is sent by `write`.

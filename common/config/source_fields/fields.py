@@ -156,7 +156,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
         path = value.removeprefix("./").lstrip("/")
         try:
             return decoded_path(quote(path))
-        except (ImageNotFound, UnicodeError):
+        except ImageNotFound, UnicodeError:
             raise ValueError("must be the path of a picture within the source, as in missing.png") from None
 
     @field_validator("widths")

@@ -64,7 +64,7 @@ class Url(NamedTuple):
     signed_text: str  # the transformations and the target as they were sent, which the signature covers
 
     @property
-    def without_file(self) -> "Url":
+    def without_file(self) -> Url:
         """The parts that say what is made of the file."""
         return self._replace(signature="", version="", target="", signed_text="")
 

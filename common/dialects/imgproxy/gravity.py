@@ -78,7 +78,7 @@ class Axis:
                 start = round(whole * self.offset) - part // 2
         return max(0, min(start, spare_pixels))
 
-    def reversed(self) -> "Axis":
+    def reversed(self) -> Axis:
         """Returns the same position, measured from the other end."""
         match self.anchor:
             case Anchor.START:
@@ -110,7 +110,7 @@ class Gravity:
         part_width, part_height = part
         return self.x.start(whole_width, part_width, dpr), self.y.start(whole_height, part_height, dpr)
 
-    def before_turning(self, degrees: int, mirror: bool, flip: bool) -> "Gravity":
+    def before_turning(self, degrees: int, mirror: bool, flip: bool) -> Gravity:
         """Converts a position in the turned picture to the same position in the picture before turning.
 
         Turning rotates clockwise, and then mirrors and flips. After a rotation by 90 degrees, the top edge is the

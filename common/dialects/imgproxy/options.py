@@ -164,7 +164,7 @@ class Options:
     unsupported: dict[str, str] = field(default_factory=dict)
     ignored: dict[str, str] = field(default_factory=dict)
 
-    earlier_pipelines: "tuple[Options, ...]" = ()
+    earlier_pipelines: tuple[Options, ...] = ()
 
     @property
     def is_chained(self) -> bool:
@@ -172,7 +172,7 @@ class Options:
         return bool(self.earlier_pipelines)
 
     @property
-    def pipelines(self) -> "tuple[Options, ...]":
+    def pipelines(self) -> tuple[Options, ...]:
         """All pipelines up to and including this one."""
         return *self.earlier_pipelines, self
 
@@ -204,7 +204,7 @@ class Options:
         }
         return tuple(name for name, is_used in used.items() if is_used)
 
-    def next_pipeline(self) -> "Options":
+    def next_pipeline(self) -> Options:
         """Returns the options with which the next pipeline begins."""
         inherited = {name: copy(getattr(self, name)) for name in _INHERITED_FIELDS}
         return Options(earlier_pipelines=self.pipelines, **inherited)

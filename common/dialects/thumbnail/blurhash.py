@@ -87,7 +87,7 @@ def _cosine_waves(count: int, *, length: int) -> list[list[float]]:
 
 
 def _dot(weights: list[float], values: list[float]) -> float:
-    return float(sum(map(mul, weights, values)))
+    return float(sum(map(mul, weights, values, strict=False)))
 
 
 def _pack_mean(mean: Component) -> int:

@@ -82,7 +82,7 @@ def mean_of(pixels: Sequence[Rgba]) -> Rgba:
         return 0, 0, 0, 0
     *channels, alphas = zip(*pixels, strict=True)
     total_alpha = sum(alphas)
-    red, green, blue = (round(sum(map(mul, levels, alphas)) / total_alpha) for levels in channels)
+    red, green, blue = (round(sum(map(mul, levels, alphas, strict=False)) / total_alpha) for levels in channels)
     return red, green, blue, round(total_alpha / len(alphas))
 
 
@@ -127,7 +127,7 @@ def _make_group(pixels: list[Rgba]) -> _Group:
     channel_statistics = []
     for channel, levels in enumerate(channels):
         total = sum(levels)
-        spread = sum(map(mul, levels, levels)) - total**2 / len(pixels)
+        spread = sum(map(mul, levels, levels, strict=False)) - total**2 / len(pixels)
         channel_statistics.append((spread, channel, total / len(pixels)))
 
     spread, channel, mean = max(channel_statistics)

@@ -7,7 +7,6 @@ header.
 import re
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import TypeVar
 
 _MEDIA_RANGE = re.compile(r"\*/\*|[\w!#$%&'+.^`|~-]+/(?:\*|[\w!#$%&'+.^`|~-]+)", re.ASCII)
 _WEIGHT = re.compile(r";\s*q\s*=([^;]*)", re.IGNORECASE)
@@ -18,10 +17,8 @@ _QUOTED = re.compile(r'"(?:[^"\\]|\\.?)*(?:"|$)')
 # The others are ignored. Browsers send about ten.
 MAX_RANGES = 50
 
-T = TypeVar("T", bound=str)
 
-
-def ranked_types(accept: str, if_named: Iterable[T], usual: T) -> list[T]:
+def ranked_types[T: str](accept: str, if_named: Iterable[T], usual: T) -> list[T]:
     """Returns the types that the client takes, the one that it likes best first.
 
     A wildcard counts only for the `usual` type.

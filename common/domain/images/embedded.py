@@ -42,7 +42,7 @@ class Embedded:
     copyright: str = ""
     taken_at: str = ""
 
-    def tidied(self) -> "Embedded":
+    def tidied(self) -> Embedded:
         """Returns the facts within their limits, and without an impossible date.
 
         No text has a control character then, except for line breaks. A keyword has none of those either.

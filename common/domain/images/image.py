@@ -54,11 +54,11 @@ class OriginCopy:
     purged_at: datetime | None = None
     is_hidden: bool = False
 
-    def retired(self) -> "OriginCopy":
+    def retired(self) -> OriginCopy:
         """Returns the copy after its path has stopped showing it. Without a validator, it belongs to no origin."""
         return replace(self, validator="", is_hidden=True)
 
-    def purged(self, now: datetime) -> "OriginCopy":
+    def purged(self, now: datetime) -> OriginCopy:
         """Returns the copy after a purge.
 
         The validator loses its ETag, so that the next fetch downloads the file in any case. A conditional request
@@ -363,7 +363,7 @@ class Usage:
     stored_bytes: int
 
     @classmethod
-    def of(cls, *, images: int, renditions: int, picture_bytes: int) -> "Usage":
+    def of(cls, *, images: int, renditions: int, picture_bytes: int) -> Usage:
         """Returns the usage that counts towards a quota, which is usually the pictures' bytes.
 
         Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database.

@@ -10,15 +10,12 @@ key_request.py applies these rules to a new image, and key_moves.py to one that 
 """
 
 from collections.abc import Sequence
-from typing import TypeVar
 from uuid import UUID
 
 from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.visibility.uncovering import uncovered_by_upload
 from common.errors import KeyTaken
-
-AnyUpload = TypeVar("AnyUpload", bound=Upload)
 
 
 def check_keeps_hidden(image: Image, stored: Image) -> None:
@@ -115,7 +112,7 @@ def is_failed_replacement(image: Image) -> bool:
     return image.is_waiting and (has_failure or image.status is ImageStatus.FAILED)
 
 
-def with_labels(image: AnyUpload, holder: Upload | None) -> AnyUpload:
+def with_labels[AnyUpload: Upload](image: AnyUpload, holder: Upload | None) -> AnyUpload:
     """Returns the image with the holder's labels wherever it has none.
 
     A focus points at a part of one picture, so it is inherited only from a copy, or from a holder with the same file.

@@ -112,7 +112,7 @@ def checked_time(text: str | None, field: str) -> datetime | None:
     sign = (match["sign"] or "").strip() or "+"
     try:
         time = datetime.fromisoformat(match["local"] + sign + (match["offset"] or "00:00")).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise InvalidParameter(field, TIME_RULE) from None
     if time.year not in _YEARS:
         raise InvalidParameter(field, TIME_RULE)
@@ -135,7 +135,7 @@ def parsed_metadata(text: str) -> dict[str, Any]:
         return {}
     try:
         value = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise InvalidParameter("metadata", _OBJECT_RULE) from None
     if value is None:  # `checked_metadata` would take the text `null` for no metadata
         raise InvalidParameter("metadata", _OBJECT_RULE)

@@ -45,14 +45,14 @@ class Labels:
         metadata = merged(self.metadata, patch.get("metadata", {}))
         return replace(self, **{**patch, "metadata": {} if metadata is None else metadata})
 
-    def inheriting(self, earlier: "Labels", *, with_focus: bool) -> Self:
+    def inheriting(self, earlier: Labels, *, with_focus: bool) -> Self:
         """Returns a copy that has the earlier labels wherever it has none of its own."""
         inherited = earlier.given_labels()
         if not with_focus:
             inherited.pop("focus", None)
         return replace(self, **inherited | self.given_labels())
 
-    def is_pinned_by_labels(self, heir: "Labels | None" = None) -> bool:
+    def is_pinned_by_labels(self, heir: Labels | None = None) -> bool:
         """Whether a label would be lost with this image. Those that the `heir` has too wouldn't."""
         kept = heir.given_labels() if heir else {}
         return any(value != kept.get(name) for name, value in self.given_labels().items())

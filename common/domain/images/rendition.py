@@ -31,7 +31,7 @@ at last `completed`
         return self in (ImageStatus.COMPLETED, ImageStatus.FAILED)
 
     @classmethod
-    def of_all(cls, statuses: Iterable["ImageStatus"]) -> "ImageStatus":
+    def of_all(cls, statuses: Iterable[ImageStatus]) -> ImageStatus:
         """Returns the status of several renditions taken together.
 
         The result is final only when every status is, and `failed` if any of them then is. Until then, it is
@@ -183,7 +183,7 @@ class Rendered(PictureFile):
 
     embedded: Embedded | None = None
 
-    def stored_as(self, key: str) -> "Result":
+    def stored_as(self, key: str) -> Result:
         return Result(key=key, **{each.name: getattr(self, each.name) for each in fields(PictureFile)})
 
 

@@ -23,13 +23,13 @@ class Window(NamedTuple):
         """Returns when the image next becomes public or stops being so, or None if that never happens."""
         return min((edge for edge in self if edge and edge > time), default=None)
 
-    def narrows(self, earlier: "Window") -> bool:
+    def narrows(self, earlier: Window) -> bool:
         """Whether this window leaves out a time that the earlier one had."""
         starts_later = self.public_from and (earlier.public_from is None or self.public_from > earlier.public_from)
         ends_sooner = self.public_until and (earlier.public_until is None or self.public_until < earlier.public_until)
         return bool(starts_later or ends_sooner)
 
-    def inheriting(self, earlier: "Window") -> "Window":
+    def inheriting(self, earlier: Window) -> Window:
         """Returns the window with the earlier one's edges wherever it has none."""
         return Window(self.public_from or earlier.public_from, self.public_until or earlier.public_until)
 

@@ -48,7 +48,7 @@ def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -
     try:
         content = json.loads(body)
         job_id = UUID(content["image_id"])
-    except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
+    except ValueError, RecursionError, LookupError, TypeError, AttributeError:
         raise UnreadableMessage("The message is not a JSON object with the UUID of an image as image_id.") from None
     return JobMessage(
         job_id=job_id, request_id=request_id or "", queue=queue, is_quarantined=content.get("alone") is True

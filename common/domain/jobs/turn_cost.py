@@ -46,5 +46,5 @@ def turn_costs(jobs: Sequence[Job]) -> list[int]:
 def _cached_render_seconds(processing: str, content_type: str, size: Size, frames: int) -> float:
     try:
         return render_seconds(parse(processing), Format(content_type), size, max(1, frames))
-    except (InvalidProcessing, ValueError):
+    except InvalidProcessing, ValueError:
         return 0.0  # a step or a format of a later version, which the attempt reports at once

@@ -68,7 +68,7 @@ def _reduction(move: Move) -> Fraction:
     """
     if not isinstance(move.step, Resize):
         return Fraction(1)
-    factors = map(Fraction, move.before, move.after)
+    factors = map(Fraction, move.before, move.after, strict=False)
     return min(factors) if move.step.fit is Fit.FILL else max(factors)
 
 

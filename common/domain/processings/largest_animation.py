@@ -45,7 +45,7 @@ class Animation:
             return False
         return True
 
-    def with_time_to_spare(self) -> "Animation":
+    def with_time_to_spare(self) -> Animation:
         """Returns the original with a shorter limit of time, if its render may take longer than estimated."""
         width, height = self.size
         if width * height * self.frames <= Limits().total_pixels:

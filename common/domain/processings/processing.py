@@ -169,7 +169,7 @@ class Processing:
         """Whether a step hides the faces of the picture itself."""
         return any(map(redacts_faces, self.steps))
 
-    def with_faces_first(self) -> "Processing":
+    def with_faces_first(self) -> Processing:
         """Returns the processing with its first `redact:faces` at the start, and without further ones.
 
         Faces must be searched for in the untouched original. After a crop, a rotation or a reduction, the detector
@@ -181,12 +181,12 @@ class Processing:
         others = [step for step in self.steps if not redacts_faces(step)]
         return replace(self, steps=(face_steps[0], *others))
 
-    def without_faces(self) -> "Processing":
+    def without_faces(self) -> Processing:
         """Returns the processing with `fill:auto` in place of each `fill:face` and `fill:faces`."""
         steps = [step.without_faces() if isinstance(step, Resize) else step for step in self.steps]
         return replace(self, steps=tuple(steps))
 
-    def applied_to(self, input_format: Format) -> "Processing":
+    def applied_to(self, input_format: Format) -> Processing:
         """Returns the processing as it applies to an original of that format.
 
         For a vector, `:down` is removed from each resize: it prevents blurry enlargements, and a vector has none.

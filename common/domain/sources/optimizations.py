@@ -24,7 +24,7 @@ class Optimizations(Flag, boundary=CONFORM):
     """A transparent picture or a graphic becomes a PNG in place of a JPEG."""
 
     @classmethod
-    def of_url(cls, *, names_quality: bool, is_lossless: bool = False) -> "Optimizations":
+    def of_url(cls, *, names_quality: bool, is_lossless: bool = False) -> Optimizations:
         """Returns what a URL allows in any dialect.
 
         The dialect's default quality doesn't count as named.

@@ -195,7 +195,7 @@ class SourcePath(NamedTuple):
         return not (self.special_spelling or self.query)
 
     @property
-    def plain(self) -> "SourcePath":
+    def plain(self) -> SourcePath:
         """The same path without its special spelling and its query."""
         return SourcePath(self.source, self.path)
 

@@ -16,15 +16,13 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import NamedTuple, Self, TypeVar
+from typing import NamedTuple, Self
 from uuid import UUID
 
 from common.domain.images.image import Original
 from common.domain.images.rendition import PictureFile
 from common.domain.processings.processing import Processing
 from common.formats import Format
-
-T = TypeVar("T")
 
 # Pictures up to this size travel in a worker's reply, and are sent from memory.
 SMALL_BYTES = 256 * 1024
@@ -146,7 +144,7 @@ def day_of(time: datetime) -> int:
     return time.toordinal()
 
 
-def least_used(uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
+def least_used[T](uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
     """Returns the `count` variants of an image that should be evicted.
 
     `uses` maps each variant to its use score and the time at which it was made.

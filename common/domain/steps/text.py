@@ -46,7 +46,7 @@ class Distance(NamedTuple):
     def canonical(self) -> str:
         return f"{plain(self.amount)}p" if self.percent else plain(self.amount)
 
-    def scaled(self, factor: Fraction) -> "Distance":
+    def scaled(self, factor: Fraction) -> Distance:
         """Returns the distance on a picture that is scaled by the factor. A percentage and 0 stay as they are."""
         if self.percent or not self.amount:
             return self

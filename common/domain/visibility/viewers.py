@@ -87,7 +87,7 @@ class Standing(NamedTuple):
     def of(cls, upload: Upload, first_processings: tuple[str, ...], *, is_refused: bool = False) -> Self:
         return cls(upload.is_trashed, first_processings, upload.window, is_refused)
 
-    def while_public(self) -> "Standing":
+    def while_public(self) -> Standing:
         """Returns the standing for the question of what the image hides, whenever it may be seen."""
         return Standing(first_processings=self.first_processings)
 

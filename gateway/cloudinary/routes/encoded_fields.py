@@ -31,7 +31,7 @@ def add_json(fields: Fields, body: bytes) -> None:
     try:
         # Numbers stay as they are written, because the signature covers that text.
         members = json.loads(body, parse_int=str, parse_float=str)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         members = None
     if not isinstance(members, dict):
         raise BadRequest("The body must be a JSON object.")

@@ -169,7 +169,7 @@ async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, ke
         )
         try:
             response = await _awaited_response(request, gateway, ticket, image)
-        except (Unavailable, ImageNotFound):
+        except Unavailable, ImageNotFound:
             # The upload is accepted, whatever happens during the wait.
             response = await _response(gateway, ticket, image, {})
     response.status_code = 202

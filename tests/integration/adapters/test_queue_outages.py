@@ -123,7 +123,7 @@ def through(server: Server, broker: Broker) -> str:
     return parts._replace(netloc=f"{parts.username}:{parts.password}@{server.address}").geturl()
 
 
-async def take(deliveries: AsyncGenerator[Delivery, None]) -> Delivery:
+async def take(deliveries: AsyncGenerator[Delivery]) -> Delivery:
     async with asyncio.timeout(30):
         return await anext(deliveries)
 

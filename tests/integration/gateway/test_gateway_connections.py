@@ -45,7 +45,7 @@ async def statuses(server, *pieces):
         try:
             while True:
                 found.append((await http.response())[0])
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             return found
 
 

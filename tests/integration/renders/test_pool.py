@@ -54,7 +54,7 @@ def _order(source: Path) -> Path:
 
 
 @asynccontextmanager
-async def _open(**changes: object) -> AsyncIterator[Callable[[Path], "asyncio.Task[Rendered]"]]:
+async def _open(**changes: object) -> AsyncIterator[Callable[[Path], asyncio.Task[Rendered]]]:
     """Returns a function that starts a render of a source; its target is beside it."""
     values = {"worker_processes": 1, "render_seconds": 60, "render_memory_bytes": 1 << 28} | changes
     async with RenderPool(load(**values), obey) as pool:
@@ -83,7 +83,7 @@ def _started_since(others: set[int]) -> set[int]:
 def _is_alive(pid: int) -> bool:
     try:
         state = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()[0]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return state not in ("Z", "X")
 
@@ -585,7 +585,7 @@ def folders(tmp_path: Path) -> list[Path]:
     return made
 
 
-def _start_worker(tmp_path: Path) -> "subprocess.Popen[str]":
+def _start_worker(tmp_path: Path) -> subprocess.Popen[str]:
     script = tmp_path / "rendering.py"
     script.write_text(_WORKER, encoding="utf-8")
     root = Path(__file__).parents[3]

@@ -116,7 +116,8 @@ async def test_passed_socket_stays_open_until_it_has_arrived(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("minors", "chosen", "warns"), [((15, 14), 14, False), ((15,), 15, True), ((13, 14), 14, False), ((13, 15), 15, True)]
+    ("minors", "chosen", "warns"),
+    [((15, 14), 14, False), ((15,), 15, True), ((13, 14), 14, False), ((13, 15), 15, True)],
 )
 def test_setup_prefers_a_python_with_all_wheels(minors, chosen, warns, tmp_path):
     """The first of these Pythons is `python3`.

@@ -5,7 +5,7 @@ import json
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from sqlalchemy import Executable, Result, func, literal_column, select, update
 
@@ -22,7 +22,6 @@ from tests.support.stored_rows import STATUS
 from worker.upkeep.survey import Findings
 from worker.upkeep.sweep import sweep
 
-T = TypeVar("T")
 DEAD_LETTERS = "images.dead"
 _I = IMAGES.c
 _R = RENDITIONS.c
@@ -113,7 +112,7 @@ class Inventory:
         depths = self.with_ports(lambda ports: ports.gauge.depths())
         return {f"images.{queue}": count for queue, count in depths.items()}
 
-    def with_ports(self, work: Callable[[Ports], Awaitable[T]]) -> T:
+    def with_ports[T](self, work: Callable[[Ports], Awaitable[T]]) -> T:
         """Runs `work` on the services directly, without the system's programs."""
 
         async def run() -> T:

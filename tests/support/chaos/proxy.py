@@ -15,10 +15,9 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from types import TracebackType
-from typing import Any, Literal, Self, TypeVar
+from typing import Any, Literal, Self
 from weakref import WeakSet
 
-T = TypeVar("T")
 Direction = Literal["to_server", "from_server"]
 
 CHUNK_BYTES = 64 * 1024
@@ -152,7 +151,7 @@ class Proxy:
         """How many are open."""
         return len(self._connections)
 
-    def _call(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def _call[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         return asyncio.run_coroutine_threadsafe(work(), self._loop).result(30)
 
     async def _open(self) -> None:

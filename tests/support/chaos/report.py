@@ -37,7 +37,7 @@ class Times:
     longest: float | None
 
     @classmethod
-    def of(cls, seconds: Sequence[float]) -> "Times":
+    def of(cls, seconds: Sequence[float]) -> Times:
         ordered = sorted(seconds)
 
         def at(share: float) -> float | None:

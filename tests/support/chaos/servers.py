@@ -138,7 +138,7 @@ class Server:
         """Returns the processes in the recorded leader's session, or none if its id has been reused."""
         try:
             leader, started = (self.set.state / self.name / "pid").read_text().split()[:2]
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return []
         paths = [Path("/proc", leader)] if only_leader else Path("/proc").iterdir()
         found = {int(path.name): _stat(path) for path in paths if path.name.isdigit()}

@@ -370,6 +370,6 @@ def _resident_bytes(process: int) -> int:
         line = next(
             line for line in Path(f"/proc/{process}/status").read_text().splitlines() if line.startswith("VmRSS")
         )
-    except (OSError, StopIteration):
+    except OSError, StopIteration:
         return 0
     return int(line.split()[1]) * 1024

@@ -28,7 +28,7 @@ class Hiding(NamedTuple):
     when_chosen: bool = False
     names: frozenset[str] = frozenset()
 
-    def joined(self, other: "Hiding") -> "Hiding":
+    def joined(self, other: Hiding) -> Hiding:
         return Hiding(self.by_path or other.by_path, self.when_chosen or other.when_chosen, self.names | other.names)
 
 

@@ -24,7 +24,7 @@ class Window(NamedTuple):
     def is_open(self) -> bool:
         return self.public_from != FUTURE_START and self.public_until != PAST_END
 
-    def inheriting(self, earlier: "Window") -> "Window":
+    def inheriting(self, earlier: Window) -> Window:
         return Window(self.public_from or earlier.public_from, self.public_until or earlier.public_until)
 
 

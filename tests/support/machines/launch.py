@@ -36,7 +36,7 @@ def launch(count: int, seed: int, logs: Path) -> int:
         ) as apart:
             try:
                 return apart.wait(MAX_SECONDS)
-            except (KeyboardInterrupt, subprocess.TimeoutExpired):
+            except KeyboardInterrupt, subprocess.TimeoutExpired:
                 # `unshare` then waits until all processes have ended, so none writes to the folder while it is removed.
                 for first in children_of(apart.pid) or [apart.pid]:
                     os.kill(first, signal.SIGKILL)

@@ -86,7 +86,7 @@ class Machine:
             self._send(other, to=other.mac)
             other._send(self, to=self.mac)
 
-    def _send(self, other: "Machine", to: str) -> None:
+    def _send(self, other: Machine, to: str) -> None:
         ip(f"-n {self.name} neigh replace {other.ip} lladdr {to} dev lan nud permanent")
 
     def start(self, name: str, *command: str, **environment: str) -> None:

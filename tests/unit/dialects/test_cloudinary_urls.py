@@ -437,7 +437,7 @@ def test_any_url_is_refused_or_gives_steps_that_workers_can_parse():
         try:
             request = read(signed(rest) if is_signed else rest, unsigned=("text", "trim", "rotate", "flip", "corners"))
             processing = request.processing(original, (LOGO,) * len(request.mark_paths))
-        except (InvalidParameter, InvalidProcessing, SignatureNeeded, ImageNotFound):
+        except InvalidParameter, InvalidProcessing, SignatureNeeded, ImageNotFound:
             continue
         served += 1
         longest = max((max(size) for _, size in processing.sizes(original.size)), default=0)

@@ -347,7 +347,7 @@ def test_any_path_gives_steps_that_fit_or_a_clear_refusal():
         assert not is_valid_signature(KEYED, SIGNATURE, path)
         try:
             found = parse(path, PRESETS).processing(original)
-        except (InvalidParameter, InvalidProcessing):
+        except InvalidParameter, InvalidProcessing:
             continue
         made += 1
         assert processing.parse(found.canonical) == found

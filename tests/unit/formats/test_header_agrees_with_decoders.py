@@ -34,7 +34,7 @@ Seen = tuple[tuple[int, int], int]
 def _by_gateway(path: Path) -> Seen | None:
     try:
         found = inspect(path, LIMITS)
-    except (UnsupportedMedia, TooLarge):
+    except UnsupportedMedia, TooLarge:
         return None
     return found.upright_size, found.frames
 
@@ -44,7 +44,7 @@ def _by_worker(content: bytes) -> Seen | None:
         with damage_is_refused():
             header, frames = open_picture(content, WHOLE, LIMITS)
             return header.upright_size, sum(1 for _ in frames)
-    except (PictureRefused, MemoryError):
+    except PictureRefused, MemoryError:
         return None
 
 

@@ -14,7 +14,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 import pytest
@@ -54,7 +54,6 @@ from worker.jobs.policy import ProcessPolicy
 from worker.upkeep.sweep import sweep
 
 RETRY = RetryPolicy(max_attempts=2, max_outages=3, first_delay=timedelta(0))
-T = TypeVar("T")
 PROCESS = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
 LIMITS = Limits(pixels=10**8, frames=100, total_pixels=10**9, result_bytes=10**9)
@@ -135,7 +134,7 @@ class Lives(RuleBasedStateMachine):
     async def create(self) -> LossyWorld:
         return LossyWorld(Path(self.folder.name))
 
-    def run(self, doing: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, doing: Coroutine[Any, Any, T]) -> T:
         return self.loop.run(doing)
 
     def begin(self, name: str, do: Callable[[Ports], Awaitable[object]]) -> None:

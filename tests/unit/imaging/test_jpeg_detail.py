@@ -129,7 +129,7 @@ def _luma(content, scale):
         if header.size != (96, 64):
             return None
         jpeg_drawing.draw_jpeg(content, header, image, "L", 4, scale)
-    except (Damaged, ImageProcessorError):
+    except Damaged, ImageProcessorError:
         return None
     return image
 

@@ -53,7 +53,7 @@ class FakeSource:
     def is_receiving(self) -> bool:
         return not self.closed
 
-    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
+    async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery]:
         try:
             for delivery in self._deliveries:
                 self.taken += 1
@@ -246,7 +246,7 @@ async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
 @in_virtual_time
 async def test_a_broken_source_ends_the_loop_with_its_error() -> None:
     class Broken(FakeSource):
-        async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
+        async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery]:
             raise RuntimeError("broken")
             yield
 

@@ -6,8 +6,6 @@ The library is an extra, so only `load` and the functions import it. Source: Lib
 `pixel_aspect`). A DNG's default crop is ignored, so edges that other programs hide may show.
 """
 
-from __future__ import annotations
-
 import io
 import os
 from bisect import bisect_left
@@ -205,7 +203,7 @@ def _embedded(raw: RawPy, limits: Limits) -> _Source | None:
     try:
         content = raw.extract_thumb().data
         return _embedded_jpeg(content, limits) if isinstance(content, bytes) else _embedded_bitmap(content)
-    except (rawpy.LibRawNonFatalError, NotImplementedError, UnsupportedMedia):
+    except rawpy.LibRawNonFatalError, NotImplementedError, UnsupportedMedia:
         return None
 
 

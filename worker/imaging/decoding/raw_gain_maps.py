@@ -5,8 +5,6 @@ LibRaw ignores them.
 Source: Adobe's DNG specification 1.4, chapter 7 (opcode lists and `GainMap`).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from contextlib import suppress

@@ -5,8 +5,6 @@ The library is an extra, so only `load` and the functions import it.
 A MOV's clean aperture (`clap`) is ignored, so edges that players hide may show.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from importlib import import_module

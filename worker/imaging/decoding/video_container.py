@@ -3,8 +3,6 @@
 Sources: ISO/IEC 14496-12, 4.2 (boxes); RFC 8794, sections 4 and 6 (sizes of elements); RFC 9559, 5.1 (segment).
 """
 
-from __future__ import annotations
-
 import io
 from typing import TYPE_CHECKING, Any
 

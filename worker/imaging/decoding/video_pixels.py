@@ -4,8 +4,6 @@ Sources: ITU-T H.273 (numbers of matrices, primaries and transfer characteristic
 matrix).
 """
 
-from __future__ import annotations
-
 import struct
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any

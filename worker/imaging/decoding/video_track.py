@@ -1,7 +1,5 @@
 """Finds and decodes the frames of a video's track, on one thread and with a bounded amount of work."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from fractions import Fraction
 from itertools import islice
@@ -101,7 +99,7 @@ class Track:
             try:
                 if frame := self._search(self._timestamp(second - before), wanted):
                     return frame
-            except (av.error.InvalidDataError, av.error.PermissionError):  # the latter is how a seek fails
+            except av.error.InvalidDataError, av.error.PermissionError:  # the latter is how a seek fails
                 continue
         if frame := self._search(self._start, wanted):
             return frame

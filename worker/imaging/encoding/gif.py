@@ -65,7 +65,7 @@ class _Patch:
     def bits(self) -> int:
         return max(3, len(self.palette) - 1, self.hole or 0).bit_length()
 
-    def within(self, mask: Image.Image) -> "_Patch":
+    def within(self, mask: Image.Image) -> _Patch:
         """Returns the patch with holes outside of the mask."""
         if self.hole is None:
             return self

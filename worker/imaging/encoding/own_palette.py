@@ -53,7 +53,7 @@ def _chosen(image: Image.Image) -> np.ndarray:
     It stops when none is missed or the palette is full.
     """
     colours = np.empty(0, "<u4")
-    counts = np.empty(0, np.intp)
+    counts = np.empty(0)
     for box in strips(image):
         more, often = np.unique(_packed(image.crop(box)), return_counts=True)
         colours, positions = np.unique(np.concatenate([colours, more]), return_inverse=True)

@@ -20,7 +20,7 @@ class Face(NamedTuple):
     size: float
 
 
-_detector: "Detector | None" = None
+_detector: Detector | None = None
 
 
 def load(folder: Path) -> None:
@@ -60,7 +60,7 @@ def possible_faces(image: Image.Image) -> list[Face]:
     return _loaded().possible(image)
 
 
-def _loaded() -> "Detector":
+def _loaded() -> Detector:
     if _detector is None:
         raise RuntimeError("The face detector isn't loaded. `image-processor models install` installs its files.")
     return _detector

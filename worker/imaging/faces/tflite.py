@@ -58,10 +58,10 @@ class _Table:
     def number(self, field: int, kind: str = "<i") -> int:
         return self._read(kind, at) if (at := self._place(field)) else 0
 
-    def table(self, field: int) -> "_Table":
+    def table(self, field: int) -> _Table:
         return _Table(self._data, self._place(field))
 
-    def tables(self, field: int) -> list["_Table"]:
+    def tables(self, field: int) -> list[_Table]:
         start, count = self._vector(field)
         return [_Table(self._data, start + 4 * each) for each in range(count)]
 

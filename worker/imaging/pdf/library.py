@@ -20,7 +20,7 @@ def load() -> Any:
     """Returns the bindings, or None if they aren't installed."""
     try:
         return import_module("pypdfium2_raw")
-    except (ImportError, OSError):
+    except ImportError, OSError:
         return None
 
 

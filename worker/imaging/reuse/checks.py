@@ -52,7 +52,7 @@ def decoded(content: bytes, size: Size) -> Image.Image | None:
         return next(
             frames_of(content, read_header(content, Limits(pixels=pixels, total_pixels=pixels)), Processing())
         ).image
-    except (Damaged, UnsupportedMedia):
+    except Damaged, UnsupportedMedia:
         return None
 
 

@@ -67,7 +67,7 @@ def _small_planes(image: Image.Image) -> Array:
     return planes
 
 
-def _worth(planes: Array) -> "Array | None":
+def _worth(planes: Array) -> Array | None:
     """Returns what each cell is worth, or None if the picture is blank: smooth, or one fine texture."""
     # Zero within one colour, and within a gradient.
     bends = np.zeros_like(planes[0])

@@ -6,14 +6,14 @@ kernel (row, column, input, output) and then its bias, as little-endian 16-bit f
 
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-Array: TypeAlias = "NDArray[Any]"
+type Array = NDArray[Any]
 
 
 class Convolution(NamedTuple):

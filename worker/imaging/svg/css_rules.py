@@ -29,7 +29,7 @@ class _Node(cssselect2.ElementWrapper):  # type: ignore[misc]  # cssselect2 has 
 
     work: Work
 
-    def __init__(self, etree_element: Element, parent: "_Node | None", *arguments: Any, **options: Any) -> None:
+    def __init__(self, etree_element: Element, parent: _Node | None, *arguments: Any, **options: Any) -> None:
         super().__init__(etree_element, parent, *arguments, **options)
         self.local_name = etree_element.tag.removeprefix(HTML)
         self.namespace_url = ""
@@ -38,14 +38,14 @@ class _Node(cssselect2.ElementWrapper):  # type: ignore[misc]  # cssselect2 has 
             self.work.spend(5)
 
     @property
-    def ancestors(self) -> Iterator["_Node"]:
+    def ancestors(self) -> Iterator[_Node]:
         return self._chain("parent")
 
     @property
-    def previous_siblings(self) -> Iterator["_Node"]:
+    def previous_siblings(self) -> Iterator[_Node]:
         return self._chain("previous")
 
-    def _chain(self, link: str) -> Iterator["_Node"]:
+    def _chain(self, link: str) -> Iterator[_Node]:
         node = self
         while (node := getattr(node, link)) is not None:
             self.work.spend(1)

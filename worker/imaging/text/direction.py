@@ -7,11 +7,9 @@ ubidi.h.
 from collections.abc import Sequence
 from ctypes import CDLL, POINTER, byref, c_char_p, c_int, c_int32, c_uint8, c_void_p
 from itertools import accumulate
-from typing import Any, TypeVar
+from typing import Any
 
 from icu4py import breakers, icu_version_info
-
-Item = TypeVar("Item")
 
 # UBIDI_DEFAULT_LTR: the first letter with a direction gives the paragraph's.
 _BY_FIRST_LETTER = 0xFE
@@ -54,7 +52,7 @@ def levels_of(paragraph: str) -> list[int]:
         _close(bidi)
 
 
-def from_the_left(runs: Sequence[tuple[int, Item]]) -> list[Item]:
+def from_the_left[Item](runs: Sequence[tuple[int, Item]]) -> list[Item]:
     """Returns the items of a line, each given with its level, in the order in which they are seen."""
     order = (c_int32 * len(runs))()
     _reorder(bytes(level for level, _ in runs), len(runs), order)

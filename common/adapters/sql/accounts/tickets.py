@@ -131,7 +131,7 @@ async def _forget(connection: AsyncConnection, owner: str, is_old: ColumnElement
 
 
 def _to_row(ticket: Ticket) -> dict[str, Any]:
-    row = asdict(ticket) | {"image_ids": " ".join(map(str, ticket.image_ids))}
+    row: dict[str, Any] = asdict(ticket) | {"image_ids": " ".join(map(str, ticket.image_ids))}
     del row["has_key_ended"]
     if names := row.pop("sent_names"):
         row["filename"] = json.dumps({str(image_id): name for image_id, name in names.items()}, ensure_ascii=False)
@@ -140,7 +140,7 @@ def _to_row(ticket: Ticket) -> dict[str, Any]:
 
 def to_ticket(row: Row) -> Ticket:
     """Reads a row of SELECT_TICKETS."""
-    values = {column.name: row[column.name] for column in _T} | {
+    values: dict[str, Any] = {column.name: row[column.name] for column in _T} | {
         "image_ids": tuple(map(UUID, row["image_ids"].split()))
     }
     if row["sha256"] is None:

@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from sqlalchemy import BindParameter, ColumnElement, CursorResult, Executable, Interval, Table, bindparam, func, literal
 from sqlalchemy.dialects import postgresql, sqlite
@@ -31,7 +31,6 @@ from common.adapters.sql.connections.prepared import Parameters, PreparedStateme
 from common.adapters.sql.connections.sqlite_executor import SqliteExecutor
 from common.adapters.sql.connections.sqlite_files import remove_rollback_files, rewrite
 
-T = TypeVar("T")
 # As many as a gateway allows searches, so that the slot that it reserves for other accounts has a connection.
 SQLITE_SCANS_AT_ONCE = 4
 
@@ -142,7 +141,7 @@ class Database:
             async with asyncio.timeout(self.time_limit_seconds):
                 return await self._calls.rows(statement, parameters, durable=durable)
 
-    async def run(self, script: Script[T], *, durable: bool = True) -> T:
+    async def run[T](self, script: Script[T], *, durable: bool = True) -> T:
         """Executes the script's statements as one transaction, and returns its result.
 
         This costs less than `transaction`.

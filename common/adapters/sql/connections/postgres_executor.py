@@ -10,7 +10,7 @@ import random
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Any, TypeVar
+from typing import Any
 
 import asyncpg
 from sqlalchemy import CursorResult, Executable
@@ -22,7 +22,6 @@ from common.adapters.sql.connections.postgres_pool import PostgresPool, Session
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script
 from common.domain.confirmed_reads import reads_are_confirmed
 
-T = TypeVar("T")
 CLOSE_SECONDS = 2
 CANCEL_SECONDS = 0.5
 _NOT_DURABLE = "SET LOCAL synchronous_commit = off"
@@ -191,7 +190,7 @@ class PostgresExecutor:
         rows: Sequence[Row] = await self._repeated(call, is_safe=text.startswith("SELECT"))  # WITH may hold a write
         return rows if statement.returns_rows else []
 
-    async def run(self, script: Script[T], *, durable: bool) -> T:
+    async def run[T](self, script: Script[T], *, durable: bool) -> T:
         async def transaction(attempt: _Attempt) -> T:
             async with _Loan(self._pool, attempt, self._time_limit_seconds(), writes=False) as session:
                 await session.driver.execute(_BEGIN if durable else f"{_BEGIN}; {_NOT_DURABLE}")
@@ -209,7 +208,7 @@ class PostgresExecutor:
 
         return await self._repeated(transaction, is_safe=True)
 
-    async def _repeated(self, call: Callable[[_Attempt], Awaitable[T]], *, is_safe: bool) -> T:
+    async def _repeated[T](self, call: Callable[[_Attempt], Awaitable[T]], *, is_safe: bool) -> T:
         """Makes at most two attempts.
 
         Successes earn the retries, so that they don't add to an outage.

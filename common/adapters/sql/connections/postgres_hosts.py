@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from ssl import SSLError
-from typing import Any, TypeAlias
+from typing import Any
 
 import asyncpg
 
@@ -28,7 +28,7 @@ AFTER_REFUSAL_SECONDS = 5.0
 # The pause before an unsuitable server is tried again, in case it has been promoted.
 ASK_AGAIN_SECONDS = 0.5
 
-Connection: TypeAlias = Any  # asyncpg has no type annotations
+type Connection = Any  # asyncpg has no type annotations
 
 
 class PostgresHosts:

@@ -109,7 +109,7 @@ def _hosts(server: str, asked: dict[str, str]) -> list[tuple[str, int]]:
             hosts, ports = parse(
                 asked["host"], [int(port) for port in asked["port"].split(",")] if "port" in asked else None
             )
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         return []
     return (
         []

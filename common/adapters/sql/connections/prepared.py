@@ -5,7 +5,7 @@ The caller translates the driver's errors: see `translated` in engine.py.
 """
 
 from collections.abc import Callable, Generator, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import asyncpg
 from sqlalchemy import ColumnElement, Dialect, Text, literal_column
@@ -15,15 +15,14 @@ from sqlalchemy.sql.selectable import Select
 
 from common.adapters.sql.columns import Row
 
-T = TypeVar("T")
-Statement = Select[Any] | Insert | Update | Delete
+type Statement = Select[*tuple[Any, ...]] | Insert | Update | Delete
 Parameters = Mapping[str, Any]
 _Columns = Sequence[tuple[str, ColumnElement[Any]]]
 # A transaction as a generator, which yields each statement with its parameters and receives its rows. A list of
 # parameters executes the statement for each. A script may run in another thread and more than once, so it must do
 # nothing else.
-Steps = Generator[tuple["PreparedStatement", Parameters | list[dict[str, Any]]], Sequence[Row], T]
-Script = Callable[[], Steps[T]]
+type Steps[T] = Generator[tuple["PreparedStatement", Parameters | list[dict[str, Any]]], Sequence[Row], T]
+type Script[T] = Callable[[], Steps[T]]
 
 # The setting ends with the transaction, so it can't reach another write, even through a pooler.
 _NOT_WAITING = literal_column("set_config('synchronous_commit', 'off', true)", Text).label("not_durable")
@@ -42,7 +41,7 @@ class PreparedStatement:
         self._dialect = dialect
         self._forms: dict[tuple[bool, frozenset[str]], CompiledStatement] = {}
 
-    def form(self, parameters: Parameters, *, durable: bool = True) -> "CompiledStatement":
+    def form(self, parameters: Parameters, *, durable: bool = True) -> CompiledStatement:
         """Returns the statement for these parameters.
 
         Only PostgreSQL has a form that isn't `durable`.
@@ -80,7 +79,7 @@ class PreparedStatement:
         return row
 
 
-async def follow(connection: AsyncConnection, steps: Steps[T]) -> T:
+async def follow[T](connection: AsyncConnection, steps: Steps[T]) -> T:
     """Executes a script's steps as a part of the connection's transaction, and returns their result."""
     try:
         statement, parameters = next(steps)

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from sqlalchemy import exc
 
@@ -22,7 +22,6 @@ from common.adapters.sql.connections.engine import REFRESH_SCHEMA, connect_sqlit
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script, Steps
 from common.adapters.threads import Threads
 
-T = TypeVar("T")
 CALLS_PER_HOP = 64
 # A reader is locked out only while another process recovers or removes the log. It tries again after this pause.
 LOCKED_OUT_SECONDS = 0.01
@@ -52,7 +51,7 @@ class SqliteExecutor:
                     raise _wrapped(error) from error
             await asyncio.sleep(LOCKED_OUT_SECONDS)
 
-    async def run(self, script: Script[T], *, durable: bool) -> T:
+    async def run[T](self, script: Script[T], *, durable: bool) -> T:
         try:
             return await self._writes.call(script, durable=durable)
         except sqlite3.Error as error:
@@ -68,7 +67,7 @@ def _wrapped(error: sqlite3.Error) -> Exception:
     return exc.DBAPIError.instance(None, None, error, sqlite3.Error)
 
 
-def follow_script(connection: sqlite3.Connection, steps: Steps[T]) -> T:
+def follow_script[T](connection: sqlite3.Connection, steps: Steps[T]) -> T:
     """Executes a script's steps on the connection, and returns their result."""
     try:
         statement, parameters = next(steps)
@@ -150,7 +149,7 @@ class _Channel:
         self._waiting: deque[_Call] = deque()
         self._passing: asyncio.Task[None] | None = None
 
-    async def call(self, script: Script[T], *, durable: bool) -> T:
+    async def call[T](self, script: Script[T], *, durable: bool) -> T:
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._waiting.append(_Call(script, durable, future))
         if self._passing is None or self._passing.done():

@@ -81,7 +81,7 @@ class ImageChanger:
         image = locked.image
         try:
             changed = change.applied_to(image, locked.now)
-        except (InvalidParameter, PreconditionFailed):
+        except InvalidParameter, PreconditionFailed:
             return None  # a script that raises loses its connection
         if changed is None:
             return ChangedImage(image, [], before=image)

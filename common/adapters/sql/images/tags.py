@@ -101,6 +101,7 @@ async def is_any_rarer(
 ) -> bool:
     """Whether the sample of one of the tags reaches further than that of `ids`, which are in the page's order."""
     statement = _reaches(ids, len(tags), paging.order, has_owner=paging.owner is not None)
+    reaches: list[Any]
     reach, *reaches = (
         await connection.execute(statement, parameters | {f"tag_{number}": tag for number, tag in enumerate(tags)})
     ).one()

@@ -40,7 +40,9 @@ def trash_page(paging: Paging, *, is_postgres: bool) -> Select[Any]:
     return paging.order.applied(rows, unindexed_value(_C.id)).limit(written_out(paging.limit))
 
 
-def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: bool, is_postgres: bool) -> Select[Any]:
+def counted_tags(
+    owner: str | None, after: str | None, limit: int, *, earlier: bool, is_postgres: bool
+) -> Select[Any, int]:
     """See `Catalog.tag_counts`.
 
     Corrects the totals by their latest changes and the images outside the listing, and reads no other image.
@@ -67,7 +69,7 @@ def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: b
     )
 
 
-def _tags_outside_listing(owner: str | None, *, earlier: bool, is_postgres: bool) -> Select[Any]:
+def _tags_outside_listing(owner: str | None, *, earlier: bool, is_postgres: bool) -> Select[Any, int]:
     labelled = select(_C.tags).where(is_of(owner, is_postgres=is_postgres))
     kinds = [labelled.where(IN_TRASH)]
     if not earlier:

@@ -103,7 +103,7 @@ def claiming_next(db: Database, choice: Choice) -> Update:
     return claiming_chosen(db, is_chosen).returning(*turns)
 
 
-def choosing_next(choice: Choice) -> Select[Any]:
+def choosing_next(choice: Choice) -> Select[*tuple[Any, ...]]:
     """For SQLite. Selects each job's `id`, and the two turns that `claiming_next` returns."""
     leader = select(
         choice.leader_id.label("id"), choice.turn_to_trade.label("turn_to_trade"), null().label("follower_turn")

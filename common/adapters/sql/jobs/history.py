@@ -51,7 +51,7 @@ async def read_history(db: Database, backlog: list[JobGroup], now: datetime) -> 
     return history
 
 
-def _select_work_by_minute(db: Database) -> Select[Any]:
+def _select_work_by_minute(db: Database) -> Select[*tuple[Any, ...]]:
     """Selects each minute's number, followed by the fields of `_Work`."""
     by_worker = select(
         _REPORTS.minute,

@@ -97,7 +97,7 @@ def _run_revisions(connection: Connection) -> None:
         ) from error
 
 
-def config_for(connection: Connection | None) -> "Config":
+def config_for(connection: Connection | None) -> Config:
     """Returns the configuration for alembic's commands.
 
     Those that only read the revisions' files need no connection.

@@ -59,7 +59,7 @@ _COLUMNS = """
 @asynccontextmanager
 async def open_target(
     url: str, ca_file: Path | None, snapshot: Snapshot, fingerprint: str
-) -> AsyncIterator["TransferTarget"]:
+) -> AsyncIterator[TransferTarget]:
     """Opens the database that a snapshot is transferred to.
 
     `fingerprint` identifies the snapshot's content.
