@@ -60,8 +60,10 @@ _NO_SNIFFING = b"x-content-type-options", b"nosniff"
 _REQUEST_ID = re.compile(rb"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 # A ticket, and a signature of imgproxy, thumbor or Cloudinary, is left out however short it is.
+# So is the text in a link.
 _LONG_SEGMENT = re.compile(
-    rf"[^/]{{43,}}|(?:(?<={TICKET_PREFIX})|(?<=^{IMGPROXY})(?!{INFO})|(?<=^{IMGPROXY}{INFO})|(?<=^{THUMBOR})|(?<=/s--))[^/]+"
+    rf"[^/]{{43,}}|(?:(?<={TICKET_PREFIX})|(?<=^{IMGPROXY})(?!{INFO})|(?<=^{IMGPROXY}{INFO})|(?<=^{THUMBOR})"
+    r"|(?<=/s--)|(?<=/text:))[^/]+"
 )
 _sent_bytes_of = cache(SOURCE_SENT_BYTES.labels)
 
@@ -221,6 +223,8 @@ def _record(scope: Scope, path: str, traced: Span, status: int | None, seconds: 
     if traced.is_recording():
         _describe(traced, method, route, path, status)
     more = _by_path(timings) if (timings := scope["state"].get("timings")) else {}
+    if steps := scope["state"].get("steps"):
+        more["steps"] = steps.without_words
     if caller := scope["state"].get("caller"):
         more["account"] = pseudonym(caller.subject)
         if caller.person:

@@ -36,7 +36,7 @@ from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.policy import ProcessPolicy
 from worker.jobs.resume_jobs import Recovery
 from worker.jobs.runner import JobRunner
-from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool
+from worker.pool.renderer import RenderPool
 from worker.pool.sandbox import SANDBOX_NEEDS
 from worker.renders.serve_call import RequestRenderer
 from worker.selftest import check_rendering
@@ -62,9 +62,7 @@ async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
 
     Raises WrongConfiguration if it is unfit to render.
     """
-    async with RenderPool(
-        settings, RENDER_WITH_CREDIT if settings.keep_copyright else RENDER, spare_processes=1
-    ) as renderer:
+    async with RenderPool(settings, spare_processes=1) as renderer:
         await check_rendering(renderer)
         renderer.end_idle_processes()
         if not renderer.is_sandboxed:

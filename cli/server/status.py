@@ -14,10 +14,10 @@ import typer
 from cli.installation import run_with_ports
 from cli.messages import RequestFailed, counted, printable, with_name
 from common.config.settings import Settings
-from common.errors import Unavailable, WrongConfiguration
+from common.errors import Unavailable, WrongConfiguration, readable_size
 from common.ports import Ports
 from gateway.accounts.read_names import known_names
-from gateway.overview.read_overview import Overview, read_overview
+from gateway.overview.read_overview import Overview, read_overview, read_sources
 
 BROKER_TIMEOUT_SECONDS = 5.0
 
@@ -49,7 +49,7 @@ async def _read_status(ports: Ports, *, is_one_process: bool) -> tuple[Overview,
     It also checks the message broker, and adds an outage to the summary. The figures alone wouldn't reveal that outage,
     because workers then take their jobs from the database.
     """
-    overview = await read_overview(ports, is_one_process=is_one_process)
+    overview = await read_overview(ports, await read_sources(ports), is_one_process=is_one_process)
     try:
         await asyncio.wait_for(ports.queue.check(), BROKER_TIMEOUT_SECONDS)
     except Unavailable, WrongConfiguration, TimeoutError:
@@ -71,6 +71,11 @@ def _report_lines(overview: Overview, names_by_account: dict[str, str]) -> Itera
         yield "Accounts with the most waiting jobs:"
         for row in overview.accounts:
             yield f"  {with_name(row.account, names_by_account.get(row.account))}: {row.waiting:,}"
+    if overview.sources:
+        yield ""
+        yield "Cached by sources:"
+        for source in overview.sources:
+            yield f"  {source.name}: {readable_size(source.cached_bytes)} of {readable_size(source.max_bytes)}"
     if overview.failures:
         yield ""
         yield "Failures, which `image-processor failed list` shows:"

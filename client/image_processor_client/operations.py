@@ -15,7 +15,7 @@ import os
 import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
-from datetime import datetime
+from datetime import date, datetime
 from pathlib import Path
 from types import EllipsisType
 from typing import Any, cast
@@ -88,6 +88,8 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
         earlier: bool | None = None,
         former_key: str | None = None,
         public: bool | None = None,
+        taken_from: date | str | None = None,
+        taken_until: date | str | None = None,
     ) -> AsyncGenerator[Image]:
         """Iterates over your images, by default the newest first.
 
@@ -99,12 +101,14 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
             name: A part of the file name.
             key_prefix: The beginning of the image key.
             sha256: The original's hash, in hex.
-            order: `newest` or `oldest`.
-            q: Words, each of which is a part of the file name, the key, a tag or `metadata["alt"]`.
+            order: `newest`, `oldest`, or `taken` for the latest photo first.
+            q: Words, each of which is a part of the file name, the key, a tag, `metadata["alt"]` or a text in
+                `embedded`.
             trashed: True lists only the trash.
             earlier: False leaves out the earlier versions of replaced images.
             former_key: A key that the image has lost to a replacement.
             public: True lists only the images that are within their window now, and False only the others.
+            taken_from, taken_until: The first and the last day on which the photos were taken.
         """
         parameters = request_fields(
             status=status or None,
@@ -120,6 +124,8 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
             trashed=trashed,
             earlier=earlier,
             public=public,
+            taken_from=json_value(taken_from),
+            taken_until=json_value(taken_until),
         )
         async with aclosing(self._service.items(IMAGES, {"limit": 100, **parameters})) as images:
             async for image in images:

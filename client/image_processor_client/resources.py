@@ -7,7 +7,7 @@ from typing import Any, Literal, NotRequired, TypedDict
 
 Status = Literal["uploaded", "queued", "processing", "completed", "failed"]
 Priority = Literal["high", "normal", "low"]
-Order = Literal["newest", "oldest"]
+Order = Literal["newest", "oldest", "taken"]
 Hidden = Literal["area", "faces", "detail"]
 
 
@@ -64,6 +64,21 @@ class Placeholder(TypedDict):
     thumbhash: str
 
 
+class Embedded(TypedDict, total=False):
+    """What a file says about itself. It has only the members that the file has.
+
+    `taken_at` is the camera's local time in ISO 8601. Its offset or its time of day may be missing.
+    """
+
+    title: str
+    caption: str
+    keywords: list[str]
+    creator: str
+    credit: str
+    copyright: str
+    taken_at: str
+
+
 class Image(TypedDict):
     """An uploaded file, with its labels and the pictures that are made from it.
 
@@ -71,7 +86,7 @@ class Image(TypedDict):
 
     `key` is the user's own name for the image, and `former_key` is a key that it has lost to a replacement. `focus` is
     the point that crops keep, as fractions of the width and the height. A trashed image is deleted at `purge_at`.
-    Its links and paths work only from `public_from` until `public_until`.
+    Its links and paths work only from `public_from` until `public_until`. `embedded` is None until its file was read.
 
     `hides` is what its renditions hide, and a picture that you publish should too. `hiding_renditions` names those that
     hide all of that, each with the steps for a link.
@@ -96,6 +111,7 @@ class Image(TypedDict):
     delay: Delay | None
     tags: list[str]
     metadata: dict[str, Any]
+    embedded: Embedded | None
     key: str | None
     former_key: str | None
     replaces: str | None
@@ -367,4 +383,5 @@ class Overview(TypedDict):
     accounts: list[dict[str, Any]]
     failures: list[dict[str, Any]]
     minutes: list[dict[str, Any]]
+    sources: list[dict[str, Any]]
     services: dict[str, str]

@@ -65,6 +65,7 @@ def text(
     at: Position | None = None,
     pad: float | str | None = None,
     width: float | str | None = None,
+    lines: int | None = None,
     align: str | None = None,
     font: str | None = None,
     weight: str | None = None,
@@ -74,8 +75,9 @@ def text(
     The text is encoded, so a `|` or `:` in it can't add a step or an option.
 
     Lengths are pixels, or percent of the picture's width, as in `size="6p"`. Colours are RRGGBB or RRGGBBAA. `at`: a
-    position as for `watermark`. Raises ValueError for an empty text, one of more than 200 characters, or an option that
-    isn't one word.
+    position as for `watermark`. A text that needs more than `lines` lines ends with an ellipsis.
+
+    Raises ValueError for an empty text, one of more than 200 characters, or an option that isn't one word.
     """
     if not content.strip() or len(content) > MAX_TEXT_CHARACTERS:
         raise ValueError(
@@ -88,6 +90,7 @@ def text(
         "at": format_position(at) if at and not isinstance(at, str) else at,
         "pad": pad,
         "width": width,
+        "lines": lines,
         "align": align,
         "font": _encode_text(font) if font else None,
         "weight": weight,

@@ -223,8 +223,9 @@ export class Client {
     // Ignoring it would list every image, to a caller who may go on to delete them.
     const empty = Object.keys(wanted).find((name) => wanted[name] == null)
     if (empty) throw new TypeError(`The filter ${empty} has no value. Give it one, or leave it out.`)
-    const { tags, keyPrefix, formerKey, ...filter } = wanted
-    return this.#items(`${API}/images`, { tag: tags, key_prefix: keyPrefix, former_key: formerKey, ...filter })
+    const { tags, keyPrefix, formerKey, takenFrom, takenUntil, ...filter } = wanted
+    const days = { taken_from: takenFrom, taken_until: takenUntil }
+    return this.#items(`${API}/images`, { tag: tags, key_prefix: keyPrefix, former_key: formerKey, ...days, ...filter })
   }
 
   folders({ keyPrefix, ...filter } = {}) {
@@ -265,6 +266,44 @@ export class Client {
       cursor = page.next_cursor
     } while (cursor)
     return total
+  }
+
+  async createWebhook(url, options = {}) {
+    if (Array.isArray(options)) throw new TypeError('Name the events as in createWebhook(url, { types: ["image.completed"] }).')
+    // After a lost response, a second request would make a second webhook.
+    return this.read(`${API}/webhooks`, { method: "POST", json: { url, ...options }, maxAttempts: 1 })
+  }
+
+  async webhooks() {
+    return (await this.read(`${API}/webhooks`)).items
+  }
+
+  async getWebhook(webhook) {
+    return this.read(webhookPathOf(webhook))
+  }
+
+  async updateWebhook(webhook, changes) {
+    return this.read(webhookPathOf(webhook), { method: "PATCH", json: changes })
+  }
+
+  async deleteWebhook(webhook) {
+    try {
+      await this.request(webhookPathOf(webhook), { method: "DELETE" })
+    } catch (error) {
+      if (error.slug !== "not-found") throw error
+    }
+  }
+
+  async testWebhook(webhook) {
+    return this.read(`${webhookPathOf(webhook)}/test`, { method: "POST" })
+  }
+
+  deliveries(webhook) {
+    return this.#items(`${webhookPathOf(webhook)}/deliveries`)
+  }
+
+  async retryDelivery(webhook, eventId) {
+    return this.read(`${webhookPathOf(webhook)}/deliveries/${encodeURIComponent(eventId)}/retry`, { method: "POST" })
   }
 
   async overview() {
@@ -391,6 +430,8 @@ const pairsOf = (fields) => Object.entries(fields).flatMap(([name, values]) => [
 const pathOf = (image) => `${API}/images/${encodeURIComponent(image.id ?? image)}`
 
 const hiddenPathOf = (image) => `${API}/hidden-files/${encodeURIComponent(image.id ?? image)}`
+
+const webhookPathOf = (webhook) => `${API}/webhooks/${encodeURIComponent(webhook.id ?? webhook)}`
 
 const accountPathOf = (account) => `${API}/accounts/${encodeURIComponent(account.account ?? account)}`
 

@@ -72,6 +72,19 @@ export interface TicketImage extends Content, TicketRendition {
   completed_at: string | null
 }
 
+/** What a file says about itself. */
+export interface Embedded {
+  title?: string
+  caption?: string
+  keywords?: string[]
+  /** Several names have `; ` between them. */
+  creator?: string
+  credit?: string
+  copyright?: string
+  /** The camera's local time in ISO 8601. Its offset or its time of day may be missing. */
+  taken_at?: string
+}
+
 export interface Image extends TicketImage {
   owner: string
   renditions: Record<string, Rendition>
@@ -83,6 +96,8 @@ export interface Image extends TicketImage {
   delay: { code: string; reason: string; until: string } | null
   tags: string[]
   metadata: Record<string, unknown>
+  /** Null until the file was read. */
+  embedded: Embedded | null
   key: string | null
   /** The id of the image whose key this one takes when it is completed. */
   replaces: string | null
@@ -217,7 +232,7 @@ export interface Filter {
   formerKey?: string
   sha256?: string
   name?: string
-  /** Words, each of which is a part of the file name, the key, a tag or `metadata.alt`. */
+  /** Words, each of which is a part of the file name, the key, a tag, `metadata.alt` or a text in `embedded`. */
   q?: string
   /** `true` lists only the trash. */
   trashed?: boolean
@@ -227,8 +242,11 @@ export interface Filter {
   public?: boolean
   status?: Status
   owner?: string
-  /** By default, `newest`. */
-  order?: "newest" | "oldest"
+  /** The first and the last day on which the photos were taken, as in `2024-05-31`. */
+  takenFrom?: string
+  takenUntil?: string
+  /** By default, `newest`. `taken` begins with the latest photo. */
+  order?: "newest" | "oldest" | "taken"
 }
 
 export interface Source {
@@ -297,7 +315,7 @@ export class Client {
   /** Allows a refused file again, or lifts a takedown, by the `image_id` that the refusal or the list names. It restores no image. */
   allowFile(image: Id): Promise<void>
   /** An address at which the originals of these images, or of all that match, download as one ZIP for five minutes. */
-  archive(images: Id[] | Omit<Filter, "order" | "formerKey">): Promise<Archive>
+  archive(images: Id[] | Omit<Filter, "order" | "formerKey" | "takenFrom" | "takenUntil">): Promise<Archive>
   /** Deletes for good. */
   delete(image: Id): Promise<void>
   /**
@@ -337,6 +355,24 @@ export class Client {
   retry(image: Id): Promise<Image>
   /** Does that for all accounts, or only for one error code, and returns the number of renditions. For admins. */
   retryAll(code?: string): Promise<number>
+  /**
+   * Keep the result's `secret` for `verifyWebhook`, because nothing returns it again. `types`: by default, all but `image.invalidated`.
+   * With the `owner` `*`, an admin's API key gets everybody's events.
+   * The request isn't repeated after an error, because the webhook may exist. Then look for it in `webhooks()`.
+   */
+  createWebhook(url: string | URL, options?: { types?: string[]; owner?: string }): Promise<Webhook & { secret: string }>
+  webhooks(): Promise<Webhook[]>
+  getWebhook(webhook: string | Webhook): Promise<Webhook>
+  /** What you leave out stays. */
+  updateWebhook(webhook: string | Webhook, changes: { url?: string | URL; types?: string[]; enabled?: boolean }): Promise<Webhook>
+  /** Does nothing if there is no such webhook. */
+  deleteWebhook(webhook: string | Webhook): Promise<void>
+  /** Sends an event of the type `test`, and returns at once. `deliveries` says how it went. */
+  testWebhook(webhook: string | Webhook): Promise<Delivery>
+  /** What was sent to a webhook or will be, the newest event first. */
+  deliveries(webhook: string | Webhook): AsyncGenerator<Delivery>
+  /** Sends an event again, whether the receiver has it or not. */
+  retryDelivery(webhook: string | Webhook, eventId: string): Promise<Delivery>
   /** Whether the workers keep up. For admins. */
   overview(): Promise<Overview>
   /** `account` is the `owner` of the images that you upload. */
@@ -358,6 +394,33 @@ export class Client {
   request(path: string, options?: RequestOptions): Promise<Response>
 }
 
+/** It is `paused` while the API key `key_name` is revoked or expired. */
+export interface Webhook {
+  id: string
+  owner: string
+  url: string
+  types: string[]
+  enabled: boolean
+  /** Why the service has disabled it. */
+  disabled_reason: string | null
+  created_at: string
+  created_by: string | null
+  key_name: string | null
+  paused: boolean
+}
+
+/** An event on its way to a webhook. `last_status` is that of the receiver's last response. */
+export interface Delivery {
+  event_id: string
+  type: string
+  status: "pending" | "delivered" | "failed"
+  attempts: number
+  last_attempt_at: string | null
+  last_status: number | null
+  last_error: string | null
+  next_attempt_at: string | null
+}
+
 /** A job is one rendition. `busy` is from 0 to 1. `minutes` has the last 60, the oldest first. */
 export interface Overview {
   summary: { state: "keeping-up" | "busy" | "stalled" | "no-workers"; text: string; advice: string | null }
@@ -368,6 +431,7 @@ export interface Overview {
   accounts: { account: string; waiting: number }[]
   failures: { code: string; jobs: number; images: number }[]
   minutes: { at: string; completed: number; failed: number; variants: number; waiting: number }[]
+  sources: { name: string; cached_bytes: number; max_bytes: number }[]
   /** The gateway's `checks` of `/health/ready`, as in `{ database: "ok" }`. */
   services: Record<string, string>
 }
@@ -423,6 +487,8 @@ export interface TextOptions {
   at?: Position
   pad?: Distance
   width?: Distance
+  /** A text that needs more lines ends with an ellipsis. */
+  lines?: number
   align?: "left" | "center" | "right"
   font?: string
   weight?: "normal" | "bold"

@@ -10,7 +10,7 @@ const QUOTED = /(:\s*(?:[A-Za-z-]+\s*=\s*)?)"((?:[^"]|"")*)"(?=\s*(?:[:|/]|$))/g
 // Matches top-left, 0.3x0.7 and face:0.5. A position ends up in a signed link, so it must not add a step or an argument.
 const SAFE_POSITION = /^([\w .×-]*|face:[\d.]+)$/i
 const MAX_CHARACTERS = 200
-const TEXT_OPTIONS = ["size", "color", "background", "at", "pad", "width", "align", "font", "weight"]
+const TEXT_OPTIONS = ["size", "color", "background", "at", "pad", "width", "lines", "align", "font", "weight"]
 
 export function checkedId(image) {
   const id = image.id ?? image

@@ -13,6 +13,9 @@ class ConfiguredSources:
     def __init__(self, sources: Iterable[Source]) -> None:
         self._sources = tuple(sources)
 
+    def all(self) -> list[Source]:
+        return list(self._sources)
+
     def owned_by(self, account: str) -> list[Source]:
         return [source for source in self._sources if source.owner == account]
 

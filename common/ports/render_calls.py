@@ -51,7 +51,7 @@ class RenderRequest:
 
     `processing`: its canonical text. `marks`: the file of each of its watermarks.
     `large_key`: where in the processed bucket the worker stores a picture that is too large for a reply.
-    `is_quick`, `cpu_seconds`, `optimizations`, `reads_embedded`: as for `Renderer.render`.
+    `is_quick`, `cpu_seconds`, `optimizations`, `keeps_credit`, `reads_embedded`: as for `Renderer.render`.
     `tried_by`: that of its last PassedOn.
     """
 
@@ -63,6 +63,7 @@ class RenderRequest:
     is_quick: bool = False
     cpu_seconds: float | None = None
     optimizations: Optimizations = Optimizations.NONE
+    keeps_credit: bool = False
     reads_embedded: bool = False
     tried_by: str = ""
     if_passed_on: PassedCallPolicy | None = field(default=None, compare=False)

@@ -55,6 +55,7 @@ class Renderer(Protocol):
         cpu_seconds: float | None = None,
         is_quick: bool = False,
         optimizations: Optimizations = Optimizations.NONE,
+        keeps_credit: bool = False,
         reads_embedded: bool = False,
     ) -> Rendered:
         """Reads `source`, and writes the processed picture to `target`.
@@ -66,6 +67,7 @@ class Renderer(Protocol):
         Decoding may stop below a JPEG's leading crop, so that doesn't prove the file readable. `effort:high` turns all
         that off.
         `optimizations`: how a still result may depart from the processing, also in its format.
+        `keeps_credit`: the result keeps the source's authors and copyright, as all do with KEEP_COPYRIGHT.
         `reads_embedded`: the result also has what the source says about itself.
 
         Raises PictureRefused if the picture is at fault, and RenderInterrupted if the renderer crashed or hung. Other

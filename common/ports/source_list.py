@@ -9,6 +9,8 @@ from common.domain.sources.source import Source, SourcePath
 class SourceList(Protocol):
     """Finds sources, in the order of the settings. Waits for no service."""
 
+    def all(self) -> list[Source]: ...
+
     def owned_by(self, account: str) -> list[Source]:
         """Returns the sources whose images belong to the account."""
 

@@ -20,7 +20,7 @@ from gateway.watch_erasures import read_erasures
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AccountSummary:
-    """Only a source's own account has `source`, and `cached_bytes` for its variants."""
+    """Only a source's own account has `source`. Any account that owns sources has `cached_bytes`, of their variants."""
 
     account: str
     name: str | None
@@ -119,7 +119,9 @@ async def _summary(
     ports: Ports, account: str, names: dict[str, str], own_quota: int | None, *, erasing: bool
 ) -> AccountSummary:
     usage = await ports.catalog.usage(account)
-    source = next((each.name for each in ports.sources.owned_by(account) if account == f"source:{each.name}"), None)
+    owned = [each.name for each in ports.sources.owned_by(account)]
+    source = next((name for name in owned if account == f"source:{name}"), None)
+    cached_bytes = [await ports.variants.charged_bytes(name) for name in owned]
     return AccountSummary(
         account=account,
         name=names.get(account),
@@ -127,7 +129,7 @@ async def _summary(
         stored_bytes=usage.stored_bytes,
         max_stored_bytes=own_quota,
         source=source,
-        cached_bytes=None if source is None else await ports.variants.charged_bytes(source),
+        cached_bytes=sum(cached_bytes) if owned else None,
         erasing=erasing,
         waits_for_claim=erasing and await ports.blobs.is_shared(),
     )

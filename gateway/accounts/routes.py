@@ -37,7 +37,7 @@ Beginning = Annotated[
 
 # The names and types of these are part of the contract.
 class AccountResource(BaseModel):
-    """`images` includes the trash. Only a source's own account has `source` and `cached_bytes`. \
+    """`images` includes the trash. A source's own account has `source`, and its owner `cached_bytes`. \
 `erasing` is absent if false.
 
     `max_stored_bytes` is absent unless the account has its own quota."""

@@ -38,7 +38,7 @@ class RenditionPolicy:
     `max_renditions`: how many renditions an image may have.
 
     `max_stored_bytes`: how much its owner may have stored, unless it has its own quota; None for no limit.
-    `auto_jxl`: `format:auto` may choose JPEG XL.
+    `auto_jxl`: `format:auto` may choose JPEG XL. `keeps_credit`: variants keep their authors and copyright.
     `has_face_models`: says whether the worker has them. None if workers run elsewhere, where only they know.
     `missing_formats`: those whose extra the worker lacks. Empty if workers run elsewhere.
     """
@@ -51,6 +51,7 @@ class RenditionPolicy:
     has_face_models: Callable[[], bool] | None = None
     missing_formats: frozenset[Format] = frozenset()
     auto_jxl: bool = False
+    keeps_credit: bool = False
 
 
 def check_models(steps: Processing, policy: RenditionPolicy) -> None:

@@ -65,7 +65,7 @@ class WorkerCall:
         payer: Whose share of the gateway's limits the call uses.
         lane: Whom the workers charge.
         wait_seconds: The time for getting a slot and a reply. None leaves only the timeout of `ports.renders`.
-        is_quick: Passed on to `Renderer.render`, like `cpu_seconds` and `reads_embedded`.
+        is_quick: Passed on to `Renderer.render`, like `cpu_seconds`, `keeps_credit` and `reads_embedded`.
         optimizations: How the worker may depart from the steps to make a lighter file.
         bill: The budget that pays for the call, if there is one.
         was_admitted: The request has already waited for a slot once, so it goes ahead of the payer's other calls.
@@ -77,6 +77,7 @@ class WorkerCall:
     is_quick: bool = False
     cpu_seconds: float | None = None
     optimizations: Optimizations = Optimizations.NONE
+    keeps_credit: bool = False
     reads_embedded: bool = False
     bill: Bill | None = None
     was_admitted: bool = False
@@ -145,6 +146,7 @@ async def render_on_worker(
                 is_quick=call.is_quick,
                 cpu_seconds=call.cpu_seconds,
                 optimizations=call.optimizations,
+                keeps_credit=call.keeps_credit,
                 reads_embedded=call.reads_embedded,
                 if_passed_on=if_passed_on,
             )

@@ -173,6 +173,7 @@ async def show_picture(request: Request) -> Response:
     gateway = await gateway_of(request)
     # The server has removed the percent-encoding, which proxies may change.
     link = verify_link(gateway.settings.signing_keys, request.scope["path"])
+    request.scope["state"]["steps"] = link.steps
     viewer = PRIVATE_LINK_HOLDER if is_private(request.scope["path"]) else LINK_HOLDER
     client = HttpRequester(request)
     if link.has_old_key:

@@ -23,6 +23,8 @@ from gateway.overview.summarize import Summary, differences, running_workers, su
 # At least the page's pause between two requests, so that more pages cause no more queries.
 CACHE_SECONDS = 5.0
 SERVICES_SECONDS = 1.0
+# Adding up a source's bytes reads a row for each of its variants.
+SOURCES_SECONDS = 60.0
 
 
 class WorkerResource(BaseModel):
@@ -52,6 +54,14 @@ class WaitingAccount(BaseModel):
     waiting: int
 
 
+class SourceCache(BaseModel):
+    """The bytes of a source's variants. Beyond `max_bytes`, the least used ones are dropped."""
+
+    name: str
+    cached_bytes: int
+    max_bytes: int
+
+
 class Overview(BaseModel):
     """The workers and their jobs. A job is one rendition. `minutes` has the last 60, and ends with the running one.
 
@@ -66,10 +76,21 @@ One that takes over a second keeps its last result, or is left out."""
     accounts: list[WaitingAccount]
     failures: list[FailureCount]
     minutes: list[Minute]
+    sources: list[SourceCache]
     services: dict[str, str] = {}
 
 
-async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
+async def read_sources(ports: Ports) -> list[SourceCache]:
+    """Raises Unavailable."""
+    return [
+        SourceCache(
+            name=each.name, cached_bytes=await ports.variants.charged_bytes(each.name), max_bytes=each.max_bytes
+        )
+        for each in ports.sources.all()
+    ]
+
+
+async def read_overview(ports: Ports, sources: list[SourceCache], *, is_one_process: bool) -> Overview:
     """Reads the overview from the database.
 
     Raises Unavailable.
@@ -92,6 +113,7 @@ async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
         accounts=[WaitingAccount(account=name, waiting=jobs) for name, jobs in figures.accounts.items()],
         failures=figures.failures,
         minutes=figures.minutes,
+        sources=sources,
     )
 
 
@@ -103,6 +125,7 @@ class SharedOverview:
         self._ports = ports
         self._is_one_process = is_one_process
         self._cache: Cache[int, Overview] = Cache(1, CACHE_SECONDS)
+        self._sources: Cache[None, list[SourceCache]] = Cache(1, SOURCES_SECONDS)
         self._reads = Coalescer(self._read)
         self._generation = 0
 
@@ -124,6 +147,10 @@ class SharedOverview:
         return self._cache.get(self._generation) or await self._reads.run(self._generation)
 
     async def _read(self, generation: int) -> Overview:
-        overview = await read_overview(self._ports, is_one_process=self._is_one_process)
+        sources = self._sources.get(None)
+        if sources is None:
+            sources = await read_sources(self._ports)
+            self._sources.put(None, sources)
+        overview = await read_overview(self._ports, sources, is_one_process=self._is_one_process)
         self._cache.put(generation, overview)
         return overview

@@ -69,6 +69,7 @@ class VariantRequest:
         is_new_image: The image was added while this request ran, so the store has no variant of it.
         for_placeholder: The variant only serves to obtain a mean colour and a ThumbHash. No URL shows its picture.
         optimizations: How the worker may depart from the steps to make a lighter file.
+        keeps_credit: The variant has its original's authors and copyright, whatever the worker's setting is.
         file: The image's file, if this request has just fetched it.
         edition: Renames the variants that an earlier release rendered wrongly (see editions.py).
     """
@@ -80,6 +81,7 @@ class VariantRequest:
     is_new_image: bool = field(default=False, compare=False)
     for_placeholder: bool = False
     optimizations: Optimizations = Optimizations.NONE
+    keeps_credit: bool = False
     file: NewFile | None = field(default=None, compare=False)
     edition: int = field(init=False)
     id: VariantId = field(init=False)
@@ -95,12 +97,14 @@ class VariantRequest:
         It keeps apart variants that have the same processing but different bytes. It is empty if the processing alone
         decides the bytes. The wording is part of the names of stored variants, so it must never change.
         """
-        edition = f"edition {self.edition} of " if self.edition else ""
+        prefix = f"edition {self.edition} of " if self.edition else ""
         if self.for_placeholder:
-            return f"{edition}placeholder of "
+            return f"{prefix}placeholder of "
+        if self.keeps_credit:
+            prefix += "credited "
         if self.optimizations:
-            return f"{edition}leeway {self.optimizations.value} for "
-        return edition
+            prefix += f"leeway {self.optimizations.value} for "
+        return prefix
 
 
 class _TimedVariant(NamedTuple):
@@ -309,6 +313,7 @@ class Variants:
             is_quick=True,
             cpu_seconds=cpu_seconds,
             optimizations=request.optimizations,
+            keeps_credit=request.keeps_credit,
             reads_embedded=upload.embedded is None,
             bill=bill,
             was_admitted=request.is_new_image,

@@ -22,6 +22,7 @@ from common.domain.ids import time_of
 from common.domain.images.key_state import UNKEYED
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.images.window import earliest
+from common.domain.processings.processing import Processing
 from common.domain.sources.source import NO_PICTURE, Source, SourcePath
 from common.domain.sources.variant import Variant
 from common.domain.visibility.viewers import Viewed, view_of
@@ -60,6 +61,7 @@ class ShownPicture(NamedTuple):
         image_ids: The ids of the original and of the watermarks.
         is_cacheable: False for a fallback that stands in for a picture that may be back in a moment.
         next_edge: When a window opens or closes, so that the URL shows something else.
+        steps: The processing that the URL asks for. None for a description.
     """
 
     content: Content
@@ -71,6 +73,7 @@ class ShownPicture(NamedTuple):
     image_ids: tuple[UUID, ...]
     is_cacheable: bool
     next_edge: datetime | None
+    steps: Processing | None
 
 
 class _Originals(NamedTuple):
@@ -157,10 +160,12 @@ class SourcePictures:
                 subject = ImageToDescribe(originals.image.upload, request, visitor, originals.is_new_image)
                 variant = await self._describer.describe(client, subject, request.options.description)
                 mark_ids = []
+                steps = None
             else:
                 choices = await self._choose_variants(client, request, visitor, originals)
                 mark_ids = await self._check_watermarks(request, choices, originals)
                 variant = await self._variants.find_best(client, choices)
+                steps = choices[0].steps
         except FileLost:
             raise _error_for_lost_file(attempt, originals) from None
         except RenderFailed as error:
@@ -178,6 +183,7 @@ class SourcePictures:
             image_ids=(originals.image.upload.id, *mark_ids),
             is_cacheable=attempt.is_cacheable,
             next_edge=earliest(view.until, attempt.missing_until),
+            steps=steps,
         )
 
     async def originals(self, client: Client, request: ParsedRequest) -> tuple[Viewed, tuple[Viewed, ...]]:
@@ -246,6 +252,7 @@ class SourcePictures:
                 operators_marks=operators_marks,
                 is_new_image=originals.is_new_image,
                 optimizations=choose_optimizations(request, upload, processing, client.accept),
+                keeps_credit=self._policy.keeps_credit,
                 file=originals.image.file,
             )
             for processing in processings

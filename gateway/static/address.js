@@ -1,6 +1,8 @@
 // The address of an opened picture is `#ID`, and that of its playground is `#ID/playground?steps=…`.
 // A source's copy gets another id when its file changes, so its address also has `key=…`.
 
+import { isDay } from "./taken.js"
+
 /** @type {Map<string, string>} */
 const keysOfCopies = new Map()
 
@@ -32,22 +34,23 @@ export function addressOf(id, steps) {
   return `#${id}${steps === null ? "" : "/playground"}${query && `?${query}`}`
 }
 
-/** @typedef {{ text: string, tags: string[], only: string, owner: string }} Choices What narrows the list, besides its folder. */
+/** @typedef {{ text: string, tags: string[], only: string, owner: string, taken: import("./taken.js").Period }} Choices What narrows the list, besides its folder. */
 
 /** @returns {Choices} */
 export function addressedChoices() {
   const query = new URLSearchParams(location.search)
   const only = ["failed", "earlier", "public", "not-public"].find((each) => each === query.get("only")) ?? ""
-  return { text: query.get("q") ?? "", tags: query.getAll("tag").filter(Boolean), only, owner: query.get("owner") ?? "" }
+  const [from, until] = ["taken_from", "taken_until"].map((name) => query.getAll(name).find(isDay) ?? "")
+  return { text: query.get("q") ?? "", tags: query.getAll("tag").filter(Boolean), only, owner: query.get("owner") ?? "", taken: { from, until } }
 }
 
 /**
  * Puts them into the address, without a new step in the history.
  * @param {Choices} choices
  */
-export function addressChoices({ text, tags, only, owner }) {
+export function addressChoices({ text, tags, only, owner, taken }) {
   const query = new URLSearchParams(location.search)
-  for (const [name, values] of Object.entries({ q: [text], tag: tags, only: [only], owner: [owner] })) {
+  for (const [name, values] of Object.entries({ q: [text], tag: tags, only: [only], owner: [owner], taken_from: [taken.from], taken_until: [taken.until] })) {
     query.delete(name)
     for (const value of values.filter(Boolean)) query.append(name, value)
   }

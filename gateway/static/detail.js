@@ -1,6 +1,7 @@
 // One picture, opened. The address names it. This module opens, closes and deletes it, and each of the others shows one part.
 
 import "./detail-copy.js"
+import "./detail-embedded.js"
 import "./detail-focus.js"
 import "./detail-labels.js"
 import "./detail-sizes.js"

@@ -9,6 +9,7 @@ import { labelOf, learnNames } from "./names.js"
 import { throttled } from "./pacing.js"
 import { LONGEST_SEARCH, MAX_WORDS, comparedTag, foldersOf, hasWords, meanings, queryOf } from "./search.js"
 import { user } from "./session.js"
+import { ANY_TIME, askForPeriod, isLimited, periodInWords } from "./taken.js"
 import { hasEarlierVersions } from "./versions.js"
 
 const TAGS_AT_ONCE = 50
@@ -19,6 +20,8 @@ const chosen = new Set()
 let only = ""
 // The one account whose pictures an admin lists, or "".
 let owner = ""
+let taken = ANY_TIME
+let hasDates = false
 let counts = new Map()
 let countedOwner = ""
 let failed = ""
@@ -34,10 +37,10 @@ const searched = () => find("search").value.replace(/\p{Cc}/gu, " ").trim().norm
 export function filter() {
   const folder = openFolder()
   const meant = meanings(searched())
-  return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], owner, meant, order: find("order").value }
+  return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], owner, taken, meant, order: find("order").value }
 }
 
-export const isFiltered = () => Boolean(searched() || only || owner || chosen.size)
+export const isFiltered = () => Boolean(searched() || only || owner || chosen.size || isLimited(taken))
 
 // Searches for what was just typed, without waiting for a pause.
 export const searchNow = onTyping.flush
@@ -46,9 +49,17 @@ function choose(choices) {
   find("search").value = choices.text ?? ""
   only = choices.only ?? ""
   owner = (user().isAdmin && choices.owner) || ""
+  taken = choices.taken ?? ANY_TIME
   chosen.clear()
   for (const tag of choices.tags ?? []) chosen.add(tag)
   if (owner) learnNames([owner]).then(showTags)
+}
+
+// Lists the pictures of all folders that match these choices, and no earlier ones.
+export function searchAll(choices) {
+  goTo("")
+  choose(choices)
+  onChange()
 }
 
 function sayIfCut() {
@@ -58,7 +69,7 @@ function sayIfCut() {
 
 export function watchFilter(changed) {
   onChange = () => {
-    addressChoices({ text: searched(), tags: [...chosen], only, owner })
+    addressChoices({ text: searched(), tags: [...chosen], only, owner, taken })
     if (owner !== countedOwner) recount()
     sayIfCut()
     showTags()
@@ -71,11 +82,8 @@ export function watchFilter(changed) {
   choose(addressedChoices())
   find("search").oninput = onTyping
   find("search-all").onclick = () => {
-    const text = searched()
-    goTo("")
-    find("search").value = text
+    searchAll({ text: searched() })
     find("search").focus()
-    onChange()
   }
   find("order").value = localStorage.getItem("order") ?? "newest"
   find("order").onchange = ({ target }) => {
@@ -117,10 +125,11 @@ export const recount = throttled(async () => {
     found.set(first, (found.get(first) ?? 0) + count)
   }
   const roughCount = async (wanted) => {
-    const { items, next_cursor } = await service.read(IMAGES, { query: { ...wanted, owner: account || null, limit: 20 } })
+    const { items, next_cursor } = await service.read(IMAGES, { query: { limit: 20, ...wanted, owner: account || null } })
     return items.length ? `${items.length}${next_cursor ? "+" : ""}` : ""
   }
   ;[failed, notPublic] = await Promise.all([roughCount({ status: "failed" }), roughCount({ public: false, earlier: false })])
+  hasDates ||= Boolean(await roughCount({ order: "taken", taken_from: "0001-01-01", limit: 1 }))
   counts = found
   countedOwner = account
   showTags()
@@ -134,11 +143,12 @@ export function showTags() {
   }
   const tags = [...new Set([...counts.keys(), ...chosen])]
   // With another filter, a click shows fewer pictures than the service has counted.
-  const countOf = (tag) => (!searched() && !only && owner === countedOwner && [...chosen].every((each) => each === tag) && counts.get(tag)) || ""
+  const countOf = (tag) => (!searched() && !only && !isLimited(taken) && owner === countedOwner && [...chosen].every((each) => each === tag) && counts.get(tag)) || ""
   // While every picture is public, these two filters would tell nothing.
   const offersPublic = notPublic || only === "public" || only === "not-public"
   const chips = [
     user().isAdmin && accountChip(),
+    periodChip(),
     (failed || only === "failed") && chip("warning", "Failed", failed, only === "failed", toggle("failed")),
     offersPublic && chip("link", "Public", "", only === "public", toggle("public")),
     offersPublic && chip("clock", "Not public", notPublic, only === "not-public", toggle("not-public")),
@@ -158,6 +168,15 @@ function accountChip() {
     if (owner) onChange()
   }
   return button("One account …", ask, { "data-name": "One account" })
+}
+
+function periodChip() {
+  if (isLimited(taken)) return chip("clock", periodInWords(taken), "", true, () => (taken = ANY_TIME))
+  const ask = async () => {
+    taken = await askForPeriod()
+    if (isLimited(taken)) onChange()
+  }
+  return hasDates && button("Date taken …", ask, { "data-name": "Date taken" })
 }
 
 function chip(drawing, name, count, isPressed, change) {

@@ -7,7 +7,7 @@ import { explainGray } from "./gray-note.js"
 import { showHeld, showOrHold } from "./held-changes.js"
 import { URL_ALONE } from "./playground-urls.js"
 import { Row } from "./row.js"
-import { Search, comesBefore, hasWords, isSameTag, matches, matchesFile } from "./search.js"
+import { Search, comesBefore, hasWords, isSameTag, matches, matchesFile, sortKey } from "./search.js"
 import { list, regroup, takeOut, tiles } from "./tiles.js"
 import { note } from "./versions.js"
 import { isFinal } from "./words.js"
@@ -143,8 +143,8 @@ function newRow({ filename }) {
   return row
 }
 
-// `place`: the id by which it is sorted.
-function listed(image, row = newRow(image), place = image.id) {
+// `place`: the key by which it is sorted.
+function listed(image, row = newRow(image), place = sortKey(image, search?.filter ?? filter())) {
   row.show(image)
   row.element.dataset.place = place
   rows.set(image.id, row)
@@ -306,7 +306,7 @@ function updateNow(image) {
   const row = rows.get(image.id)
   if (row ? row.image.key !== image.key : !found.has(image.id)) doubt()
   if (row) row.show(image)
-  else if ((!hasWords(search.filter) || found.has(image.id)) && matches(image, search.filter) && search.hasPassed(image.id)) insert(image)
+  else if ((!hasWords(search.filter) || found.has(image.id)) && matches(image, search.filter) && search.hasPassed(image)) insert(image)
 }
 
 // For a picture that the service has named for the list's filter.
@@ -334,10 +334,10 @@ function succeed(image) {
 }
 
 function insert(image) {
-  const isBefore = ({ dataset }) => !dataset.place || comesBefore(dataset.place, image.id, search.filter)
+  const isBefore = ({ dataset }) => !dataset.place || comesBefore(dataset.place, sortKey(image, search.filter), search.filter)
   const all = tiles()
-  // The uploads on top aren't in order, so this starts at the other end if the oldest are first.
-  const next = search.filter.order === "oldest" ? all[all.findLastIndex(isBefore) + 1] : all.find((tile) => !isBefore(tile))
+  // The uploads on top aren't in order, so this starts at the other end unless the newest are first.
+  const next = search.filter.order === "newest" ? all.find((tile) => !isBefore(tile)) : all[all.findLastIndex(isBefore) + 1]
   if (next) next.before(listed(image))
   else list.lastElementChild.append(listed(image))
   afterChange()

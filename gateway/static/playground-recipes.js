@@ -33,7 +33,7 @@ export function recipesFor(image, offer, marks) {
     ...(image.duration ? [["Poster", "second:1|resize:1280:down|format:webp|quality:80"]] : []),
     ["Avatar", "resize:256x256:fill:face|corners:128|format:webp|quality:80"],
     ["Responsive hero", `resize:1600x700:fill:${image.focus?.join("x") ?? "auto"}|format:auto|quality:80`],
-    ["Social card", aroundFocus(`resize:1200x630:fill|overlay:000000cc:down:0.4:1|text:${words}:size=6p:weight=bold|format:jpeg|quality:80`, image.focus)],
+    ["Social card", aroundFocus(`resize:1200x630:fill|overlay:000000cc:down:0.4:1|text:${words}:size=6p:weight=bold:lines=3|format:jpeg|quality:80`, image.focus)],
     ["Product on white", "trim|resize:900x900|pad:1000x1000|background:ffffff|format:jpeg|quality:80"],
     ["Screenshot", "resize:1600:down|quality:lossless|format:webp"],
     ["Hide faces", "redact:faces|resize:1200:down|format:webp|quality:80"],

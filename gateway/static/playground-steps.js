@@ -155,7 +155,7 @@ const RESIZE = {
 const opacity = (name, label, when) => whole(name, label, { maximum: 100, hint: "100", when })
 /** @param {Values} values */
 const isBoxed = ({ boxed }) => boxed
-const TEXT_OPTIONS = ["size", "at", "weight", "color", "background", "align", "pad", "width", "font"]
+const TEXT_OPTIONS = ["size", "at", "weight", "color", "background", "align", "pad", "width", "lines", "font"]
 
 /**
  * Splits `RRGGBBAA` into a colour and its opacity in percent.
@@ -185,6 +185,7 @@ const TEXT = {
     { name: "background", label: "Background colour", kind: "color", hint: "000000", when: isBoxed },
     opacity("backgroundOpacity", "Background opacity, %", isBoxed),
     { name: "width", label: "Line width", kind: "length", hint: "full" },
+    whole("lines", "Most lines", { minimum: 1, maximum: 200, hint: "all" }),
   ],
   read(text) {
     const [first = "", ...options] = text.match(/(?:"[^"]*"|[^:])+/g) ?? []

@@ -48,7 +48,7 @@ export async function recheckList() {
   if (wanted !== (await shownFilter())) return
   // An upload stays where it is, even if it doesn't match.
   const isExpected = (/** @type {Image} */ image) => matches(image, wanted) && (!hasWords(wanted) || wasFound(image.id))
-  const left = [...before.values()].filter((image) => !found.has(image.id) && search.hasPassed(image.id) && isExpected(image) && isUntouched(image.id))
+  const left = [...before.values()].filter((image) => !found.has(image.id) && search.hasPassed(image) && isExpected(image) && isUntouched(image.id))
   const changed = [...found.values()].filter((image) => isUntouched(image.id) && placeOf(image) !== placeOf(before.get(image.id)))
   for (const { id } of left) forget(id)
   for (const image of changed) updateFound(image)

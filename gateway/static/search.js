@@ -1,6 +1,7 @@
 // Finds the pictures that a filter means. A search text may be words or an id, so this merges two of the API's lists.
 
 import { IMAGES } from "./api.js"
+import { isLimited, takenAt, wasTakenIn } from "./taken.js"
 import { isEarlier, isReplacing, note } from "./versions.js"
 import { isInWindow } from "./window.js"
 
@@ -44,11 +45,12 @@ export function foldersOf(keys, folder) {
 }
 
 // Whether a filter lists a file that was refused ("failed") or skipped. The service doesn't know it, so it can't be asked.
-export const matchesFile = ({ name, folder }, state, { only, tags, meant: [{ words = [] }] }) =>
-  (!only || only === state) && !tags.length && words.every((word) => folded(folder + name).includes(folded(word)))
+export const matchesFile = ({ name, folder }, state, { only, tags, taken, meant: [{ words = [] }] }) =>
+  (!only || only === state) && !tags.length && !isLimited(taken) && words.every((word) => folded(folder + name).includes(folded(word)))
 
 // Whether a picture matches all of a filter but its words. `filter`: see filter.js.
-export function matches(image, { folder, only, tags, owner, meant }) {
+export function matches(image, { folder, only, tags, owner, taken, meant }) {
+  if (!wasTakenIn(image, taken)) return false
   const has = (tag) => image.tags?.some((each) => isSameTag(each, tag))
   const isBelow = (prefix) => !prefix || image.key?.startsWith(prefix)
   // Whoever pastes an old link wants to see its picture.
@@ -58,8 +60,12 @@ export function matches(image, { folder, only, tags, owner, meant }) {
   return isWanted && fitsWindow && Boolean(image.trashed) === (only === "trash") && isBelow(folder) && tags.every(has) && (!owner || image.owner === owner)
 }
 
-// Ids grow with time.
-export const comesBefore = (id, other, { order }) => (order === "oldest" ? id < other : id > other)
+// The text by which a picture is sorted, as the service sorts it. Ids grow with time.
+export const sortKey = (image, { order }) => (order === "taken" ? `${takenAt(image)} ${image.id}` : image.id)
+
+export const comesBefore = (key, other, { order }) => (order === "oldest" ? key < other : key > other)
+
+export const isAhead = (image, other, filter) => comesBefore(sortKey(image, filter), sortKey(other, filter), filter)
 
 // The pictures of one filter, read page by page.
 export class Search {
@@ -80,8 +86,8 @@ export class Search {
   }
 
   // Whether a picture belongs among those that were returned, and won't come with a later page.
-  hasPassed(id) {
-    return !this.hasMore || (this.#last !== null && !comesBefore(this.#last, id, this.filter))
+  hasPassed(image) {
+    return !this.hasMore || (this.#last !== null && !isAhead(this.#last, image, this.filter))
   }
 
   // Returns the next pictures, which may be none. After an error, it can be called again.
@@ -92,20 +98,21 @@ export class Search {
     // The next page of a list that has run out may have pictures that come first.
     while (found.length < PAGE && this.hasMore && this.#lists.every(({ items, isRead }) => items.length || isRead)) {
       const heads = this.#lists.filter(({ items }) => items.length)
-      const image = heads.reduce((a, b) => (comesBefore(b.items[0].id, a.items[0].id, this.filter) ? b : a)).items.shift()
-      if (image.id !== this.#last) found.push(image)
-      this.#last = image.id
+      const image = heads.reduce((a, b) => (isAhead(b.items[0], a.items[0], this.filter) ? b : a)).items.shift()
+      if (image.id !== this.#last?.id) found.push(image)
+      this.#last = image
     }
     return found.filter((image) => matches(image, this.filter))
   }
 
   async #read(list) {
-    const { folder, only, tags, owner, order } = this.filter
+    const { folder, only, tags, owner, taken, order } = this.filter
     const { words, id } = list.meaning
     const q = words && queryOf(words)
     const status = only === "failed" ? only : null
     const kind = { status, trashed: only === "trash" || null, only_earlier: only === "earlier" || null, public: PUBLIC[only] }
-    const query = { limit: PAGE, order, ...kind, q, tag: tags, key_prefix: folder || null, owner: owner || null, cursor: list.cursor }
+    const days = { taken_from: taken.from || null, taken_until: taken.until || null }
+    const query = { limit: PAGE, order, ...kind, ...days, q, tag: tags, key_prefix: folder || null, owner: owner || null, cursor: list.cursor }
     const { items, next_cursor } = id ? await this.#readOne(id) : await this.#client.read(IMAGES, { query, signal: this.#signal })
     items.forEach(note)
     Object.assign(list, { items, cursor: next_cursor, isRead: !next_cursor })

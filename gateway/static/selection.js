@@ -9,7 +9,7 @@ import { downloadImages } from "./download.js"
 import { filter, searchNow } from "./filter.js"
 import { does, imageOf, retag, rowOf, shownFilter } from "./list.js"
 import { askToMove } from "./move.js"
-import { Search, comesBefore, matches } from "./search.js"
+import { Search, isAhead, matches } from "./search.js"
 import { chosen, focusTiles, list } from "./tiles.js"
 import { moveToTrash, restore } from "./trash.js"
 import { linkWarning } from "./window.js"
@@ -24,7 +24,7 @@ let collecting = null
 
 function selected() {
   const order = filter()
-  return [...chosen.values()].map((image) => imageOf(image.id) ?? image).sort((a, b) => (comesBefore(a.id, b.id, order) ? -1 : 1))
+  return [...chosen.values()].map((image) => imageOf(image.id) ?? image).sort((a, b) => (isAhead(a, b, order) ? -1 : 1))
 }
 
 const onSelected = (action) => () => (isWorking() || collecting ? say("One moment: the last step isn't finished.") : action(selected()))

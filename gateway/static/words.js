@@ -8,6 +8,7 @@ const number = new Intl.NumberFormat("en", { maximumFractionDigits: 1 })
 
 export function bytes(count) {
   if (count < KB) return `${count} bytes`
+  if (count >= KB ** 3) return `${number.format(count / KB ** 3)} GB`
   return count < KB * KB ? `${Math.round(count / KB)} KB` : `${number.format(count / KB / KB)} MB`
 }
 

@@ -4,7 +4,7 @@ import { patient, service, sleep } from "./api.js"
 import { confirmed, make, say } from "./dom.js"
 import { labelOf, learnNames } from "./names.js"
 import { become, login, settings, user } from "./session.js"
-import { plural } from "./words.js"
+import { bytes, plural } from "./words.js"
 import { askAndCancel, restoreCancellations } from "./workers-cancel.js"
 import { drawHour } from "./workers-chart.js"
 import { STATES, readJobs, showOwner, watchJobs } from "./workers-jobs.js"
@@ -14,6 +14,7 @@ import { probeServices, showServices, withOutage } from "./workers-services.js"
 /**
  * @typedef {{ id: string, name: string, version: string, processes: number, busy: number, is_sandboxed: boolean, fault: string | null, differences: string[] }} Worker
  * @typedef {{ account: string, waiting: number }} Account
+ * @typedef {{ name: string, cached_bytes: number, max_bytes: number }} Source
  * @typedef {{ code: string, jobs: number, images: number }} Failure
  * @typedef {{ state: string, text: string, advice: string | null }} Summary
  */
@@ -89,8 +90,8 @@ function showSummary({ state, text, advice }) {
   if (place.textContent !== words.join("")) place.replaceChildren(...words.map((each, index) => (index % 2 ? make("code", {}, each) : each)))
 }
 
-/** @param {{ summary: Summary, services: Record<string, string>, jobs: Record<string, number>, accounts: Account[], workers: Worker[], failures: Failure[], minutes: import("./workers-chart.js").Minute[] }} overview */
-function show({ summary, services, jobs, accounts, workers, failures, minutes }) {
+/** @param {{ summary: Summary, services: Record<string, string>, jobs: Record<string, number>, accounts: Account[], workers: Worker[], failures: Failure[], sources?: Source[], minutes: import("./workers-chart.js").Minute[] }} overview */
+function show({ summary, services, jobs, accounts, workers, failures, sources = [], minutes }) {
   readAt = new Date().toLocaleTimeString()
   view.classList.add("loaded")
   showServices(services)
@@ -105,6 +106,13 @@ function show({ summary, services, jobs, accounts, workers, failures, minutes })
   showRows(part("#account-list"), new Map(accounts.map((each) => [each.account, each])), showAccount, { isSorted: true })
   showRows(part("#worker-list"), new Map(workers.map((each) => [each.id, each])), showWorker)
   showRows(part("#failure-list"), new Map(failures.map((each) => [each.code, each])), showFailure)
+  part("#source-caches").hidden = !sources.length
+  showRows(part("#source-list"), new Map(sources.map((each) => [each.name, each])), showSource)
+}
+
+/** @type {(row: HTMLElement, source: Source) => void} */
+function showSource(row, { name, cached_bytes, max_bytes }) {
+  write(row, { strong: name, small: `${bytes(cached_bytes)} of ${bytes(max_bytes)} cached` })
 }
 
 /** @type {(row: HTMLElement, account: Account) => void} */

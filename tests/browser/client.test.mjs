@@ -487,3 +487,30 @@ test("a takedown by id or by link is listed until it is lifted", async () => {
   assert.ok((await service.hiddenFiles().next()).done)
   await service.delete(image)
 })
+
+test("webhooks are made, changed, listed and deleted", async () => {
+  await assert.rejects(service.createWebhook("http://127.0.0.1:9/hook", ["image.completed"]), TypeError)
+  const { secret, ...made } = await service.createWebhook("http://127.0.0.1:9/hook", { types: ["image.deleted"] })
+  assert.match(secret, /^whsec_/)
+  assert.deepEqual(await service.webhooks(), [made])
+
+  const { event_id } = await service.testWebhook(made)
+  assert.equal((await service.deliveries(made).next()).value.event_id, event_id)
+  assert.equal((await service.retryDelivery(made, event_id)).event_id, event_id)
+  await service.updateWebhook(made, { enabled: false })
+  assert.equal((await service.getWebhook(made.id)).enabled, false)
+
+  await service.deleteWebhook(made)
+  await service.deleteWebhook(made)
+  assert.deepEqual(await service.webhooks(), [])
+})
+
+test("photos are listed by the day on which they were taken", async () => {
+  const image = await service.wait(await service.upload(await readFile("no-zone.jpg"), { processing: `resize:90|${text("a b", { lines: 1 })}` }))
+  const days = { takenFrom: "2023-07-14", takenUntil: "2023-07-14" }
+
+  const found = await Array.fromAsync(service.images({ ...days, order: "taken" }))
+
+  assert.deepEqual(found.map(({ id, embedded }) => [id, embedded.caption]), [[image.id, "A lake"]])
+  await service.delete(image)
+})

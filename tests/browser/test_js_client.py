@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.browser.actions import CLIENT, ROOT
+from tests.browser.services import embedded
 from tests.support.node import npm_install, run_in
 
 EXAMPLES = re.findall(r"```js\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
@@ -30,7 +31,14 @@ createLoader({ prefixes: { "/": "http://localhost/s/a", "/account/": null } })({
 pytestmark = pytest.mark.timeout(300)
 
 
+@pytest.fixture
+def stack(tmp_path_factory):
+    with embedded(tmp_path_factory.mktemp("client"), WEBHOOK_HOSTS="127.0.0.1") as running:
+        yield running
+
+
 def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
+    shutil.copy(ROOT / "tests/data/captions/no-zone.jpg", tmp_path)
     npm_install(tmp_path, CLIENT)
     shutil.copytree(ROOT / "samples", tmp_path / "samples")
     for name in ("client.test.mjs", "sources.test.mjs", "next.test.mjs"):

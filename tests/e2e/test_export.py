@@ -3,6 +3,8 @@
 import csv
 import errno
 import json
+from datetime import date
+from pathlib import Path
 from unittest.mock import Mock
 from uuid import uuid4
 
@@ -380,3 +382,17 @@ def test_the_link_of_an_import_hides_what_its_renditions_do(library, options):
     for status in ("1 imported", "1 there already"):
         assert status in library.run("import", *options)
         assert import_report(library)["plain"]["link"].endswith("/redact:20x20+0+0")
+
+
+def test_the_manifest_has_the_captions_that_the_client_finds(library):
+    photo = (Path(__file__).parents[1] / "data/captions/no-zone.jpg").read_bytes()
+    library.add("lake", photo, processing="resize:10")
+    library.add("cat")
+    [found] = library.client.images(tags=[library.tag], taken_from=date(2023, 7, 14), taken_until="2023-07-14")
+
+    library.run("export")
+
+    lines = {line["key"]: line for line in map(json.loads, (library.out / MANIFEST).read_text().splitlines())}
+    assert found["embedded"]["caption"] == "A lake"
+    assert (lines["lake"]["embedded"], lines["cat"]["embedded"]) == (found["embedded"], {})
+    assert "2 there already" in library.run("import")

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.node import node_path, npm_install
 from tests.support.pictures import photo_jpeg
 
 pytestmark = pytest.mark.slow
@@ -32,3 +33,18 @@ def test_the_tests_of_the_guide_pass(tmp_path):
 
     assert ended.returncode == 0, ended.stdout + ended.stderr
     assert "5 passed" in ended.stdout
+
+
+def test_the_javascript_of_the_guide_passes(tmp_path):
+    [code] = re.findall(r"```js\n(.*?)```", GUIDE.read_text(), re.DOTALL)
+    npm_install(tmp_path, GUIDE.parents[2] / "client/js")
+    (tmp_path / "photos.test.mjs").write_text(code)
+    (tmp_path / "photo.jpg").write_bytes(photo_jpeg(640, 480))
+    path = f"{Path(sys.executable).parent}{os.pathsep}{node_path()}"
+
+    ended = subprocess.run(
+        ["node", "--test"], cwd=tmp_path, env=os.environ | {"PATH": path}, capture_output=True, text=True, check=False
+    )
+
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert "pass 2" in ended.stdout

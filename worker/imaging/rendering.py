@@ -98,7 +98,7 @@ def render(
 ) -> Rendered:
     """Renders the source as the canonical `processing_text` says, and writes the result to the target.
 
-    `keeps_credit` keeps the picture's authors and copyright. `Renderer.render` explains the other options.
+    `Renderer.render` explains the options.
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit.
     """
@@ -136,11 +136,6 @@ def render_file(
     """
     with open_files(source, target, marks) as files:
         return render(files, processing_text, limits, **options)
-
-
-def render_with_credit(files: Files, processing_text: str, limits: Limits, **options: Any) -> Rendered:
-    """Does what `render` does, and keeps the picture's authors and copyright."""
-    return render(files, processing_text, limits, keeps_credit=True, **options)
 
 
 def _read_source(files: Files, limits: Limits, *, is_quick: bool) -> _Source:

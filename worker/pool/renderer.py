@@ -51,7 +51,6 @@ from worker.pool.unnamed_files import open_source, open_target, read_only, unnam
 
 # What the children run. The worker only names these functions, because importing them would load the decoders.
 RENDER = "worker.imaging.rendering:render"
-RENDER_WITH_CREDIT = "worker.imaging.rendering:render_with_credit"
 SHARE = "worker.imaging.shared_decode:share"
 READ_EMBEDDED = "worker.imaging.rendering:read_embedded"
 MEASURE = "worker.imaging.opening:measure"
@@ -145,10 +144,16 @@ class RenderPool:
         cpu_seconds: float | None = None,
         is_quick: bool = False,
         optimizations: Optimizations = Optimizations.NONE,
+        keeps_credit: bool = False,
         reads_embedded: bool = False,
     ) -> Rendered:
         """Renders in a child, and checks its result. Cancelling this ends the child."""
-        options = {"is_quick": is_quick, "optimizations": optimizations, "reads_embedded": reads_embedded}
+        options = {
+            "is_quick": is_quick,
+            "optimizations": optimizations,
+            "keeps_credit": keeps_credit or self._settings.keep_copyright,
+            "reads_embedded": reads_embedded,
+        }
         # A render function need not accept the options that aren't set.
         keywords: dict[str, object] = {name: value for name, value in options.items() if value}
 

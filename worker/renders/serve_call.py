@@ -118,6 +118,7 @@ class RequestRenderer:
                     cpu_seconds=request.cpu_seconds,
                     is_quick=request.is_quick,
                     optimizations=request.optimizations,
+                    keeps_credit=request.keeps_credit,
                     reads_embedded=request.reads_embedded,
                 )
         made_at = datetime.now(UTC)

@@ -40,6 +40,7 @@ class Line(BaseModel):
 
     Attributes:
         path: The file's path within the export.
+        embedded: What the original says about itself. An import doesn't send that, because the file is read again.
         renditions: The steps of the image's renditions, by name.
         hides: What each of them hides, in the API's words.
         first_rendition: The name of the first, or None if the upload asked for none.
@@ -56,6 +57,7 @@ class Line(BaseModel):
     sha256: str
     tags: tuple[str, ...] = ()
     metadata: dict[str, Any] = {}
+    embedded: dict[str, Any] | None = None
     focus: tuple[float, float] | None = None
     public_from: AwareDatetime | None = None
     public_until: AwareDatetime | None = None

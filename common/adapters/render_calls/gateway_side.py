@@ -326,6 +326,7 @@ def _message_of(request: AnyRequest) -> RenderMessage | MeasureMessage:
         is_quick=request.is_quick,
         cpu_seconds=request.cpu_seconds,
         leeway=request.optimizations.value,
+        keeps_credit=request.keeps_credit,
         reads_embedded=request.reads_embedded,
         request_id=request_id,
         traceparent=traceparent(),

@@ -102,6 +102,7 @@ class RenderMessage:
     is_quick: bool
     cpu_seconds: float | None
     leeway: int = Optimizations.NONE.value  # the request's `optimizations`
+    keeps_credit: bool = False
     reads_embedded: bool = False
     request_id: str | None
     traceparent: str | None

@@ -211,6 +211,7 @@ def _request_in(message: RenderMessage | MeasureMessage, file: bytes, tried_by: 
         is_quick=message.is_quick,
         cpu_seconds=message.cpu_seconds,
         optimizations=Optimizations(message.leeway),
+        keeps_credit=message.keeps_credit,
         reads_embedded=message.reads_embedded,
         tried_by=tried_by,
     )

@@ -75,6 +75,12 @@ class Processing:
     keeps_gamut: bool = False
 
     @cached_property
+    def without_words(self) -> str:
+        """The canonical text for a log. A step that takes a text has only its name, because texts may be private."""
+        names = {step.canonical: step.name for step in self.steps if step.takes_text}
+        return "|".join(names.get(part, part) for part in self.canonical.split("|"))
+
+    @cached_property
     def canonical(self) -> str:
         """The canonical text, in a fixed order: the page or second, then the steps, then the other output steps."""
         parts = []

@@ -70,6 +70,7 @@ class Text(Step):
         at: The text's position on the picture.
         pad: The distance that the text keeps from the edges.
         width: The width at which lines wrap, or None for all the room that `pad` leaves.
+        lines: The largest number of lines, or None for all. A longer text ends with an ellipsis.
         align: `left`, `center` or `right`, or None to follow `at`.
         font: A font's name, or None for the bundled font.
         weight: `normal` or `bold`.
@@ -91,6 +92,7 @@ class Text(Step):
     at: Point = POSITIONS["bottom-left"]
     pad: Distance = _DEFAULT_PAD
     width: Distance | None = None
+    lines: int | None = None
     align: str | None = None
     font: str | None = None
     weight: str = "normal"
@@ -182,6 +184,12 @@ def _read_distance(word: str, name: str) -> Distance:
         ) from None
 
 
+def _read_lines(word: str, name: str) -> int:
+    if not re.fullmatch("[0-9]{1,3}", word) or not 1 <= int(word) <= MAX_CHARACTERS:
+        raise InvalidProcessing(f"{name} takes a whole number from 1 to {MAX_CHARACTERS}, as in {name}=3.")
+    return int(word)
+
+
 def _read_colour(word: str, name: str) -> str:
     """Reads a colour into its canonical form, which leaves out an opaque alpha: `#ff0000ff` gives `ff0000`."""
     found = re.fullmatch("#?(?P<rgb>[0-9a-f]{6})(?:ff|(?P<alpha>[0-9a-f]{2}))?", word)
@@ -223,6 +231,7 @@ _OPTIONS = {
     "at": _Option(_read_at, position_text),
     "pad": _Option(_read_distance, attrgetter("canonical")),
     "width": _Option(_read_distance, attrgetter("canonical")),
+    "lines": _Option(_read_lines),
     "align": _Option(_choice_reader("left", "center", "right")),
     "font": _Option(_read_font, coded),
     "weight": _Option(_choice_reader("normal", "bold")),

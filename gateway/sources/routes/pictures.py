@@ -178,6 +178,7 @@ async def _respond(
     # The timings name the format briefly: `image/svg+xml` becomes `svg`.
     subtype = picture.content.content_type.rpartition("/")[2]
     request.scope["state"]["timings"].format = subtype.removesuffix("+xml")
+    request.scope["state"]["steps"] = picture.steps
     return response
 
 

@@ -58,7 +58,8 @@ async def test_it_says_which_there_are(world: World) -> None:
 
     assert (
         "cursor, earlier, former_key, key, key_prefix, limit, name, "
-        "only_earlier, order, owner, public, q, sha256, status, tag, trashed" in response.json()["detail"]
+        "only_earlier, order, owner, public, q, sha256, status, tag, "
+        "taken_from, taken_until, trashed" in response.json()["detail"]
     )
 
 

@@ -4,6 +4,7 @@ import io
 import random
 import re
 import zlib
+from functools import partial
 from html import escape
 from xml.etree import ElementTree
 
@@ -14,7 +15,7 @@ from common.formats import Format, sniff
 from tests.support.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, read_credit, saved, sources, xmp
 from tests.support.rendering import BLUE, LIMITS
 from worker.imaging.metadata.credit import Credit
-from worker.imaging.rendering import render, render_with_credit
+from worker.imaging.rendering import render
 from worker.pool.files import Files
 
 CREDIT = Credit((NAME,), NOTICE)
@@ -26,6 +27,7 @@ RIGHTS = "http://ns.adobe.com/xap/1.0/rights/"
 EXTENSION = "http://iptc.org/std/Iptc4xmpExt/2008-02-29/"
 PLUS = "http://ns.useplus.org/ldf/xmp/1.0/"
 NAMESPACES = f'xmlns:p="{PHOTOSHOP}" xmlns:w="{RIGHTS}" xmlns:i="{EXTENSION}" xmlns:u="{PLUS}"'
+render_with_credit = partial(render, keeps_credit=True)
 
 
 def result(content, steps, function=render_with_credit):

@@ -9,7 +9,7 @@ from PIL import Image, ImageChops, ImageSequence
 
 from common.domain.processings.processing import parse
 from common.domain.steps import Text
-from common.errors import PictureRefused
+from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Limits
 from worker.imaging.rendering import render
 from worker.imaging.text import drawing, fonts, layout
@@ -254,3 +254,25 @@ class TestWithTheSystemsFonts:
             for letter in pair
         )
         assert one.tobytes() != other.tobytes()
+
+
+@pytest.mark.parametrize(
+    ("text", "width", "most", "shown"),
+    [
+        ("one two three four five six", 50, 2, ["one two", "three…"]),
+        ("one two three four", 50, 2, ["one two", "three four"]),
+        ("one\ntwo\nthree", 1000, 2, ["one", "two…"]),
+        ("one\n\n\n", 1000, 1, ["one"]),
+        ("mmmmmmmmmmmmmmmm", 40, 1, ["mmm…"]),
+        ("אב גד\nהו", 1000, 1, ["אב גד…"]),
+    ],
+)
+def test_a_text_with_too_many_lines_ends_with_an_ellipsis(text, width, most, shown):
+    assert lines(text, width, lines=most) == each_alone(*shown)
+
+
+@pytest.mark.parametrize("word", ["0", "1.5", "201", "many"])
+def test_the_number_of_lines_is_a_whole_number(word):
+    assert parse("text:a:lines=03").canonical == "text:~YQ:lines=3"
+    with pytest.raises(InvalidProcessing, match="lines takes a whole number"):
+        parse(f"text:a:lines={word}")

@@ -9,7 +9,7 @@ from common.domain.processings.quality import fitted, max_retries
 from common.formats import Limits
 from tests.support.pictures import jpeg, photo, photo_png
 from tests.support.rendering import BLUE, LIMITS, RED, WHITE, image, is_near, refusal, render
-from worker.imaging.rendering import render_with_credit
+from worker.imaging import rendering
 from worker.pool.files import open_files
 
 
@@ -85,5 +85,5 @@ def test_a_credit_counts_as_part_of_the_file(tmp_path):
     most = len(render(tmp_path, jpeg(photo(120, 90), exif=exif), "flip")[1])
 
     with open_files(tmp_path / "source", tmp_path / "credited", ()) as files:
-        assert render_with_credit(files, f"flip|max-bytes:{most}", LIMITS).size_bytes <= most
+        assert rendering.render(files, f"flip|max-bytes:{most}", LIMITS, keeps_credit=True).size_bytes <= most
     assert b"All rights reserved." in (tmp_path / "credited").read_bytes()

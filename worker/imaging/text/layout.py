@@ -26,6 +26,7 @@ _DESCENT = (300, 600)
 _INSET = 350, 150
 _SOFT_HYPHEN = "\xad"
 _HYPHEN_WIDTH = 350
+_ELLIPSIS = "…"
 _HALVINGS = 16
 
 
@@ -83,7 +84,12 @@ def laid_out(step: Text, size: float, box: tuple[float, float]) -> Block:
     across, down = _INSET if step.background else (0, 0)
 
     def lines_at(scale: float) -> list[Sequence[_Letter]]:
-        return [line for letters in paragraphs for line in _wrapped(letters, box[0] / scale - 2 * across)]
+        room = box[0] / scale - 2 * across
+        lines = [line for letters in paragraphs for line in _wrapped(letters, room)]
+        if step.lines is None or not any(lines[step.lines :]):
+            return lines[: step.lines]
+        [ellipsis] = _letters(_ELLIPSIS, preferred, bold)
+        return [*lines[: step.lines - 1], _ending_with(ellipsis, lines[step.lines - 1], room)]
 
     def size_of(widths: list[float]) -> tuple[float, float]:
         return max(1, *widths) + 2 * across, len(widths) * (ascent + descent) + 2 * down
@@ -201,6 +207,17 @@ def _wrapped(letters: Sequence[_Letter], width: float) -> Iterator[Sequence[_Let
             used = sum(each.width for each in letters[end:index])
         used += letter.width
     yield _trimmed(letters[start:])
+
+
+def _ending_with(ellipsis: _Letter, line: Sequence[_Letter], width: float) -> Sequence[_Letter]:
+    """Drops as many words as the ellipsis needs room for, or letters if only one word is left."""
+    # Like the end of a sentence, it follows the direction of the whole line.
+    ellipsis.level = min((letter.level for letter in line), default=0)
+    _, ellipsis_width = _shaped([ellipsis])
+    while line and _width(line) + ellipsis_width > width:
+        word_starts = [index for index, letter in enumerate(line) if letter.starts_word and index]
+        line = _trimmed(line[: max(word_starts, default=len(line) - 1)])
+    return [*line, ellipsis]
 
 
 def _trimmed(line: Sequence[_Letter]) -> Sequence[_Letter]:

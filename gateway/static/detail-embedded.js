@@ -1,0 +1,59 @@
+// What the opened picture's file says about itself. A keyword, a name or the day lists the pictures that share it.
+
+import { edit, image, onShow, save } from "./detail-state.js"
+import { button, find, make, refill } from "./dom.js"
+import { searchAll } from "./filter.js"
+import { user } from "./session.js"
+import { altOf } from "./snippets.js"
+import { dayOf, timeInWords } from "./taken.js"
+
+/** @typedef {import("./client/index.js").Image} Image */
+
+const dialog = /** @type {HTMLDialogElement} */ (find("detail"))
+const section = /** @type {HTMLElement} */ (find("embedded"))
+const alt = /** @type {HTMLTextAreaElement} */ (find("detail-alt"))
+const useCaption = /** @type {HTMLElement} */ (find("use-caption"))
+
+/** @type {(text: string, choices?: Partial<import("./address.js").Choices>) => HTMLElement} */
+function searchButton(text, choices = { text }) {
+  const search = () => {
+    dialog.close()
+    searchAll(choices)
+  }
+  return button(text, search, { dir: "auto", title: "List all such pictures" })
+}
+
+/** @type {(time: string) => HTMLElement} */
+const dayButton = (time) => searchButton(timeInWords(time), { taken: { from: dayOf(time), until: dayOf(time) } })
+
+/** @type {(embedded: import("./client/index.js").Embedded) => HTMLElement[]} */
+function rowsOf({ title, caption, creator, credit, copyright, taken_at: time, keywords = [] }) {
+  const names = creator?.split("; ") ?? []
+  const parts = {
+    Title: [title],
+    Caption: [caption],
+    By: names.map((name) => searchButton(name)),
+    Credit: [credit && searchButton(credit)],
+    Copyright: [copyright],
+    Taken: [time && dayButton(time)],
+    Keywords: keywords.map((keyword) => searchButton(keyword)),
+  }
+  const known = Object.entries(parts).filter(([, values]) => values.some(Boolean))
+  return known.flatMap(([name, values]) => [make("dt", {}, name), make("dd", { dir: "auto" }, ...values)])
+}
+
+onShow((/** @type {Image} */ shown) => {
+  const rows = rowsOf(shown.embedded ?? {})
+  section.hidden = !rows.length
+  refill(section.querySelector("dl"), rows)
+  useCaption.hidden = !shown.embedded?.caption || Boolean(altOf(shown)) || user().isReader
+})
+
+useCaption.onclick = () => {
+  const { id, embedded } = /** @type {Image} */ (/** @type {unknown} */ (image))
+  const caption = (embedded?.caption ?? "").replace(/\s+/g, " ")
+  edit({ alt: caption.slice(0, alt.maxLength).toWellFormed() })
+  // The button goes, so the keyboard needs another place.
+  alt.focus()
+  save(id, ["alt"])
+}
