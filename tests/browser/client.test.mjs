@@ -489,8 +489,8 @@ test("a takedown by id or by link is listed until it is lifted", async () => {
 })
 
 test("webhooks are made, changed, listed and deleted", async () => {
-  await assert.rejects(service.createWebhook("http://127.0.0.1:9/hook", ["image.completed"]), TypeError)
-  const { secret, ...made } = await service.createWebhook("http://127.0.0.1:9/hook", { types: ["image.deleted"] })
+  await assert.rejects(service.createWebhook("http://localhost:9/hook", ["image.completed"]), TypeError)
+  const { secret, ...made } = await service.createWebhook("http://localhost:9/hook", { types: ["image.deleted"] })
   assert.match(secret, /^whsec_/)
   assert.deepEqual(await service.webhooks(), [made])
 

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from tests.browser.actions import CLIENT, ROOT
-from tests.browser.services import embedded
 from tests.support.node import npm_install, run_in
 
 EXAMPLES = re.findall(r"```js\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
@@ -31,15 +30,9 @@ createLoader({ prefixes: { "/": "http://localhost/s/a", "/account/": null } })({
 pytestmark = pytest.mark.timeout(300)
 
 
-@pytest.fixture
-def stack(tmp_path_factory):
-    with embedded(tmp_path_factory.mktemp("client"), WEBHOOK_HOSTS="127.0.0.1") as running:
-        yield running
-
-
 def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
-    shutil.copy(ROOT / "tests/data/captions/no-zone.jpg", tmp_path)
     npm_install(tmp_path, CLIENT)
+    shutil.copy(ROOT / "tests/data/captions/no-zone.jpg", tmp_path)
     shutil.copytree(ROOT / "samples", tmp_path / "samples")
     for name in ("client.test.mjs", "sources.test.mjs", "next.test.mjs"):
         shutil.copy(Path(__file__).with_name(name), tmp_path)
@@ -55,7 +48,7 @@ def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
 
 @pytest.mark.slow
 def test_the_types_accept_the_example_and_refuse_a_mistake(tmp_path):
-    npm_install(tmp_path, CLIENT, "typescript@7.1.2", "@types/node@22.20.8")
+    npm_install(tmp_path, CLIENT, "typescript@7.1.2", "@types/node@26.6.13")
     mistake = "// @ts-expect-error\nservice.ticket({ priority: 'urgent' })\n"
     (tmp_path / "example.ts").write_text(EXAMPLES[0] + BY_PATH + mistake)
 

@@ -66,7 +66,8 @@ def test_the_runbook_counts_the_requested_sizes_and_the_log_has_no_words(tmp_pat
         image = server.upload(user, saved("JPEG"), processing="none").json()
         link = server.http.post(f"{image['links']['self']}/links", headers=user, json={"processing": "flip|text:Sale"})
         server.http.get(f"/i/{link.json()['url'].partition('/i/')[2]}").raise_for_status()
-    log = server.gateway.log.read_text()
+        log_file = server.gateway.log
+    log = log_file.read_text()
     (tmp_path / "gateway.log").write_text(log)
     [command] = re.findall(r"^jq .*gateway\.log.*", RUNBOOK.read_text(), re.MULTILINE)
 

@@ -52,7 +52,7 @@ async def test_a_worker_reads_a_replacement_and_stores_no_picture(world, monkeyp
     assert (await world.images.get(new.id)).status is ImageStatus.QUEUED
     render = world.renderer.render
     rendered = []
-    monkeypatch.setattr(world.renderer, "render", lambda *given: rendered.append(given[2]) or render(*given))
+    monkeypatch.setattr(world.renderer, "render", lambda *given, **_: rendered.append(given[2]) or render(*given))
 
     with world.notifier.subscribe(old.id) as changed:
         await world.work()

@@ -240,6 +240,9 @@ class TestWithTheSystemsFonts:
     def test_hebrew_runs_from_the_right_around_latin(self):
         assert lines("אב ok!", 500) == [[*lines("!ok x", 500)[0][:-1], *lines("ב", 500)[0], *lines("א", 500)[0]]]
 
+    def test_the_ellipsis_of_hebrew_is_on_the_left(self):
+        assert lines("אב\nגד", 500, lines=1) == [[*lines("…", 500)[0], *lines("אב", 500)[0]]]
+
     def test_emoji_have_colours_even_on_gray(self):
         assert len(lines("👍🏽", 500)[0]) == 1
         red, green, _ = drawn("❤️:size=100:at=center", mode="L").getpixel((200, 100))
@@ -264,7 +267,6 @@ class TestWithTheSystemsFonts:
         ("one\ntwo\nthree", 1000, 2, ["one", "two…"]),
         ("one\n\n\n", 1000, 1, ["one"]),
         ("mmmmmmmmmmmmmmmm", 40, 1, ["mmm…"]),
-        ("אב גד\nהו", 1000, 1, ["אב גד…"]),
     ],
 )
 def test_a_text_with_too_many_lines_ends_with_an_ellipsis(text, width, most, shown):

@@ -49,7 +49,7 @@ async def test_it_works_once_the_file_is_back(missing):
 async def test_visitors_get_few_retries(monkeypatch, code, at_first, later):
     renders = []
 
-    async def refuse(*arguments):
+    async def refuse(*arguments, **how):
         renders.append(arguments)
         raise PictureRefused(code, "It doesn't work.")
 
