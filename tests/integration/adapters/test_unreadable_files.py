@@ -29,7 +29,6 @@ from tests.support.rotting import rotting_minio
 
 pytestmark = pytest.mark.slow
 LARGE = b"x" * (3 << 19)
-PAUSE = timedelta(minutes=5)  # the longest between two attempts
 REDACTED = parse("redact:5x5+1+1").canonical
 
 
@@ -177,7 +176,7 @@ async def test_new_image_waits_for_its_original(shelf):
     shelf.rot(Bucket.RAW, image.raw_key)
     for _ in range(5):
         assert (await shelf.process(image)).status is ImageStatus.QUEUED
-        shelf.let_pass(PAUSE)
+        await shelf.ports.dispatch.end_pauses(image.id)
 
     await shelf.ports.blobs.put(Bucket.RAW, image.raw_key, shelf.upload.path, "image/jpeg")
 
@@ -266,7 +265,7 @@ async def test_redactions_outlast_internal_errors_for_all_stored_objects(tmp_pat
             with patch.multiple(shelf.blobs, open=store.open, read=store.read, head=store.head):
                 for remake in remakes * 4:  # more than a job's attempts
                     await shelf.process(await shelf.ports.images.job(remake.id))
-                    shelf.let_pass(PAUSE)
+                    await shelf.ports.dispatch.end_pauses(remake.id)
                 responses = [await shelf.http.get(f"{shelf.path}/{file}") for file in ("original", "content")]
 
         for remake in remakes:
