@@ -15,7 +15,11 @@ _HELD_UPRIGHT = 6
 
 def phone_photo() -> bytes:
     """Has about 3 MB, is in Display P3, and must be turned."""
-    return with_exif(jpeg(_grainy(3.7), quality=92, optimize=True, icc_profile=display_p3()), exif_block(_HELD_UPRIGHT))
+    return with_exif(phone_photo_without_exif(), exif_block(_HELD_UPRIGHT))
+
+
+def phone_photo_without_exif() -> bytes:
+    return jpeg(_grainy(3.7), quality=92, optimize=True, icc_profile=display_p3())
 
 
 def progressive_photo() -> bytes:

@@ -208,7 +208,7 @@ def size(
 ) -> None:
     """What gets slower with a million waiting jobs (`backlog`, `jobs`), images (`library`) or entries (`audit`).
 
-    `update` changes a size, and `migration` upgrades a database of 1.x."""
+    `captions` searches photos, `update` changes a size, and `migration` upgrades a database of 1.x."""
     for subject in only or Subject:
         SUBJECTS[subject](out, rows, quick=quick)
 

@@ -16,6 +16,7 @@ from bench.server import Figures
 from bench.services import own_database
 from bench.size.backlog import QUICK_SIZES, SIZES, TIMEOUT_SECONDS, Observer, bearer, observed
 from bench.size.captioned_images import OLD_EVENT, PHOTOGRAPHERS, WORDS, fill
+from bench.size.captioned_uploads import measure_uploads
 from bench.size.library import ADD_USER, SETTINGS, median_milliseconds
 from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import load
@@ -55,7 +56,7 @@ def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
             upgrade(url)
             asyncio.run(fill(url, count))
             found[count] = measure(url)
-    write(out, found)
+    write(out, found, measure_uploads(quick=quick))
 
 
 def measure(url: str) -> Figures:
@@ -84,12 +85,12 @@ def _sizes(database: Observer) -> Figures:
     return {what: float(database.execute(text(query)).scalar_one()) for what, query in _BYTES.items()}
 
 
-def write(out: Path, found: dict[int, Figures]) -> None:
+def write(out: Path, found: dict[int, Figures], uploads: str) -> None:
     console = Console(width=140)
     table = Table("images", *(Column(f"{count:,}", justify="right") for count in found))
     rows = []
     for what in next(iter(found.values())):
         table.add_row(what, *(f"{each[what]:,.{0 if each[what] >= 100 else 1}f}" for each in found.values()))
         rows += [{"images": count, "what": what, "value": each[what]} for count, each in found.items()]
-    show(console, out, "captions", [table])
+    show(console, out, "captions", [table, uploads])
     console.print(f"Written: {write_results(out, 'captions', rows, x='images', y='value', by='what')}")
