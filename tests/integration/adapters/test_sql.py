@@ -1,8 +1,10 @@
 """What the SQL adapter promises beside the port: on outages, and on the way to the database."""
 
 import asyncio
+import gc
 import sqlite3
 import threading
+import weakref
 from collections.abc import Sequence
 from contextlib import closing
 from datetime import timedelta
@@ -17,6 +19,7 @@ from prometheus_client import REGISTRY
 from sqlalchemy import event, exc, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.images import rows as image_rows
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.schema.migrate import upgrade
@@ -349,6 +352,32 @@ async def test_sqlite_keeps_no_lock_for_a_write_that_was_cancelled(sqlite_url):
 
             other.execute("BEGIN IMMEDIATE")
             assert other.in_transaction
+
+
+async def test_sqlite_closes_a_connection_whose_opening_was_cancelled(sqlite_url, monkeypatch, recwarn):
+    has_begun, may_go_on, made = threading.Event(), threading.Event(), []
+    connect = sqlite3.connect
+
+    def connect_slowly(*arguments, **named):
+        connection = connect(*arguments, **named)
+        made.append(weakref.ref(connection))
+        has_begun.set()
+        may_go_on.wait(10)
+        return connection
+
+    def is_dropped():
+        gc.collect()
+        return made[0]() is None
+
+    monkeypatch.setattr(sqlite3, "connect", connect_slowly)
+    opening = asyncio.create_task(open_engine(sqlite_url, 1, 10).connect().start())
+    await until(has_begun.is_set, "the connection to be opened")
+    opening.cancel()
+    await asyncio.wait([opening])
+    may_go_on.set()
+    await until(is_dropped, "the connection to be dropped")
+
+    assert not recwarn.list
 
 
 async def test_sqlite_in_a_place_that_cannot_be_is_unavailable(tmp_path: Path) -> None:

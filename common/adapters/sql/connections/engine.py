@@ -86,6 +86,11 @@ class _SqliteConnection(sqlite3.Connection):
         self._cursors.clear()
         super().close()
 
+    def __del__(self) -> None:
+        """aiosqlite drops a connection without closing it if the task that opens it is cancelled."""
+        with suppress(sqlite3.ProgrammingError):  # it couldn't be opened
+            super().close()
+
 
 def _sqlite(path: str, pool_size: int, time_limit_seconds: float) -> AsyncEngine:
     check_version()
