@@ -587,7 +587,7 @@ async def test_jobs_are_listed_without_reading_a_backlog(empty: str, sqlite_url:
         await list_all(store)
         steps = {step for asked in list(ran) for step in await _steps(store, *asked)}
     steps.remove("SCAN renditions USING INDEX renditions_failed")  # it has only the failed ones, in the list's order
-    steps -= {"MATERIALIZE page", "SCAN page", "CORRELATED SCALAR SUBQUERY 1"}
+    steps -= {"MATERIALIZE page", "CO-ROUTINE page", "SCAN page", "CORRELATED SCALAR SUBQUERY 1"}
     assert all(step.startswith("SEARCH") and "images_owner" not in step for step in steps), steps
 
 
