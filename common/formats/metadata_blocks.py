@@ -125,7 +125,8 @@ def _png_text(file: FileBytes, chunk_at: int) -> bytes:
 
 
 def _png_profile(file: FileBytes, chunk_at: int) -> bytes:
-    digits = _png_text(file, chunk_at).split(None, 2)[2:]
+    """The text has a line with a name, one with the length, and then hexadecimal digits."""
+    digits = _png_text(file, chunk_at).lstrip().split(b"\n", 2)[2:]
     return bytes.fromhex(b"".join(digits).decode())
 
 

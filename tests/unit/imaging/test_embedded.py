@@ -74,6 +74,9 @@ def with_iptc(*datasets):
             for kind in ("jpg", "heic", "avif", "tif", "png", "webp")
         ),
         ("latin1.jpg", IPTC, "1999-12-31T23:59:58-05:00"),
+        ("iptc.png", IPTC, "1999-12-31T23:59:58-05:00"),
+        ("cut.jpg", EXIF, ""),
+        ("mac.jpg", EXIF, ""),
         ("utf8.jpg", IPTC, "1999-12-31T23:59:58-05:00"),
         ("phone.jpg", {}, "2023-07-14T23:30:00-07:00"),
         ("no-zone.jpg", EXIF, "2023-07-14T23:30:00"),

@@ -6,6 +6,7 @@ Source: IPTC IIM 4.2, chapters 5 and 6.
 import re
 import struct
 from collections import defaultdict
+from itertools import chain, repeat
 
 from worker.imaging.metadata.texts import Field, Texts, text_of
 
@@ -24,6 +25,9 @@ _TIME = (2, 60)
 _CHARACTER_SET = (1, 90)
 _UTF8 = b"\x1b%G"
 _MAX_DATASETS = 10_000
+_ALSO_IN_EXIF = Field.AUTHORS, Field.NOTICE, Field.CAPTION
+# The shortest limit is a name's 32 bytes, and a cut may take a character and a space more.
+_SHORTEST_CUT = 28
 
 
 def in_iptc(iptc: bytes) -> Texts:
@@ -34,6 +38,28 @@ def in_iptc(iptc: bytes) -> Texts:
     texts = {field: [text_of(raw, may_be_cut=may_be_cut) for raw in datasets[tag]] for tag, field in _FIELDS.items()}
     texts[Field.TAKEN] = ["T".join(text_of(raw) for raw in datasets[_DAY][:1] + datasets[_TIME][:1])]
     return texts
+
+
+def mended(iptc: Texts, exif: Texts) -> Texts:
+    """Takes EXIF's text wherever IPTC has only a damaged copy of it."""
+    return iptc | {
+        field: [
+            other if _is_damaged_copy(text, other) else text
+            for text, other in zip(iptc[field], chain(exif[field], repeat("")), strict=False)
+        ]
+        for field in _ALSO_IN_EXIF
+    }
+
+
+def _is_damaged_copy(text: str, other: str) -> bool:
+    """IPTC limits each text's length. It seldom names its encoding, so only its ASCII characters are certain."""
+    if text.isascii() or other.isascii():
+        return len(text) >= _SHORTEST_CUT and other.strip().startswith(text)
+    return _ascii_of(other).startswith(_ascii_of(text))
+
+
+def _ascii_of(text: str) -> bytes:
+    return text.encode("ascii", "ignore").strip()
 
 
 def _datasets(iptc: bytes) -> dict[tuple[int, int], list[bytes]]:

@@ -17,7 +17,7 @@ from common.formats.header import FileBytes
 from common.formats.metadata_blocks import BlockKind, blocks_in
 from worker.imaging.metadata.credit import Credit, credit_of
 from worker.imaging.metadata.exif import in_exif
-from worker.imaging.metadata.iptc import in_iptc
+from worker.imaging.metadata.iptc import in_iptc, mended
 from worker.imaging.metadata.texts import Field, Texts, text_of
 from worker.imaging.metadata.xmp import in_xmp
 
@@ -64,6 +64,8 @@ class Metadata:
                             continue
                         had_long_block.add(block.kind)
                     found[block.kind].append(_READERS[block.kind](content))
+        if found[BlockKind.EXIF]:
+            found[BlockKind.IPTC] = [mended(texts, found[BlockKind.EXIF][0]) for texts in found[BlockKind.IPTC]]
         return cls([texts for of_kind in found.values() for texts in of_kind])
 
     def credit(self) -> Credit:
