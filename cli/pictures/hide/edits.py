@@ -17,6 +17,8 @@ Edit = StepEdit | FileEdit
 def losses(image: Image, edit: Edit, redacted: RedactedPicture) -> list[str]:
     """Returns what the image has and its redacted picture won't have."""
     lost = ["the old id and its links, and any focus", *edit.losses(image)]
+    if image.get("embedded"):
+        lost.append("the file's caption, keywords, names and date, so a search for them won't find the copy")
     if redacted.reduced_size:
         width, height = redacted.reduced_size
         lost.append(
