@@ -29,6 +29,7 @@ from common.formats import Limits
 from tests.support.outcomes import LIMITS, outcome
 from tests.support.seeds import hostile, seeds
 from worker.pool.files import Files
+from worker.pool.render_process import RESPONSE_BYTES
 from worker.pool.renderer import RenderPool
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the sandbox")]
@@ -137,7 +138,7 @@ async def test_a_false_response_counts_as_a_crash(tmp_path: Path) -> None:
     target = tmp_path / "target"
 
     async with RenderPool(load(worker_processes=1), _respond_falsely) as pool:
-        for response in (*responses, pickle.dumps(RENDERED) + b"\n", b'"' + b"a" * 150_000 + b'"\n'):
+        for response in (*responses, pickle.dumps(RENDERED) + b"\n", b'"' + b"a" * 2 * RESPONSE_BYTES + b'"\n'):
             source.write_bytes(response)
             with pytest.raises(RenderInterrupted, match="crashed"):
                 await pool.render(source, target, STEPS, "mallory")

@@ -13,9 +13,11 @@ from uuid import uuid4
 import httpx
 import pytest
 from aiohttp import ClientSession
+from sqlalchemy import update
 
 from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
+from common.adapters.sql.accounts.tables import TICKETS
 from common.ports.blob_store import Bucket
 from gateway.tickets.direct_upload import LONG_HEAD_BYTES
 from tests.support.direct_uploads import UPLOADS, announcement
@@ -129,8 +131,9 @@ async def test_an_address_that_is_used_again_changes_no_image_and_brings_none_ba
 
 async def test_an_upload_that_is_not_completed_in_time_is_swept(client):
     late = await client.sent()
-    tickets = client.world.images.tickets
-    tickets |= {key: replace(each, expires_at=datetime.now(UTC)) for key, each in tickets.items()}
+    await client.world.images.database.execute(
+        update(TICKETS).values(expires_at=datetime.now(UTC) - timedelta(seconds=1))
+    )
     in_time = await client.sent()
 
     assert slug(await client.complete(late)) == (404, "not-found")

@@ -9,6 +9,7 @@ import json
 import re
 import sys
 import tempfile
+from annotationlib import Format
 from importlib import import_module
 from pathlib import Path
 
@@ -57,7 +58,7 @@ def metrics():
 
 
 def signature(function):
-    parameters = inspect.signature(function).parameters.values()
+    parameters = inspect.signature(function, annotation_format=Format.STRING).parameters.values()
     yield f"requires {[each.name for each in parameters if each.default is each.empty]}"
     for place, each in enumerate(parameters):
         yield each.name
