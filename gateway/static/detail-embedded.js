@@ -14,8 +14,11 @@ const section = /** @type {HTMLElement} */ (find("embedded"))
 const alt = /** @type {HTMLTextAreaElement} */ (find("detail-alt"))
 const useCaption = /** @type {HTMLElement} */ (find("use-caption"))
 
+/** @type {(text: string) => string} */
+const asPhrase = (text) => (/\s/.test(text) && !/["“”„«»]/.test(text) ? `"${text}"` : text)
+
 /** @type {(text: string, choices?: Partial<import("./address.js").Choices>) => HTMLElement} */
-function searchButton(text, choices = { text }) {
+function searchButton(text, choices = { text: asPhrase(text) }) {
   const search = () => {
     dialog.close()
     searchAll(choices)

@@ -28,6 +28,7 @@ def test_a_keyword_a_name_and_the_day_become_searches_and_markup_stays_text(page
     image = photo(stack, "boat.jpg", caption=MARKUP, key="sea/boat.jpg", **facts)
     photo(stack, "crane.jpg", keywords=("harbour",), taken="2024-06-01T06:30:00+00:00")
     photo(stack, "hill.jpg", by="Ann Lee")
+    photo(stack, "tree.jpg", by="Lee Annan")
     section = opened(page, stack, image).locator("#embedded")
 
     expect(section.locator("dd")).to_have_text(

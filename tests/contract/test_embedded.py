@@ -119,6 +119,7 @@ async def test_wrong_days_and_cursors_of_another_order_are_refused(world):
 
     for query in (
         {"taken_from": "2024-05"},
+        {"taken_until": "0"},
         {"taken_from": "2024-05-02", "taken_until": "2024-05-01"},
         {"order": "taken", "cursor": cursor},
         {"taken_from": "2024-05-01", "cursor": cursor},

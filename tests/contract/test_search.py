@@ -51,6 +51,17 @@ async def test_each_word_is_in_the_name_the_key_a_tag_or_the_alt_text(world):
         assert await listed(world, q=q, limit=1) == [plain, one]
 
 
+async def test_quotes_keep_words_together_and_commas_only_separate(world):
+    ann = await added(world.images, filename="Ann Lée.jpg")
+    annan = await added(world.images, filename="Lee Annan.jpg", tags=("news", "port"))
+
+    for q in ('"ann lee"', "“Ann  Lee”", "„ann lee“, .jpg"):
+        assert await listed(world, q=q) == [ann], q
+    for q in ("Lee, Ann", '"ann lee', '"ann"; "lee"'):
+        assert await listed(world, q=q) == [annan, ann], q
+    assert await listed(world, q='"news port"') == []
+
+
 async def test_accents_width_and_the_kind_of_apostrophe_are_ignored(images):
     alt = "l\u2019e\u0301te\u0301 \uff21\uff14 \uff76\uff9e\uff7d 한국 καρέκλα"
     one = await added(

@@ -23,6 +23,8 @@ MAX_METADATA_LEVELS = 8
 LONGEST_KEY = 512
 LONGEST_SEARCH = 255
 MAX_WORDS = 16
+_QUOTES = '"“”„«»'
+_PHRASE_OR_WORD = re.compile(rf"[{_QUOTES}][^{_QUOTES}]+[{_QUOTES}][,;]?(?!\S)|\S+")
 # Unicode's normal form NFC composes at most this many characters into one.
 _MAX_COMPOSED = 4
 # `str.lower` can spell these letters in a second way: İ becomes an i with a combining dot, and Σ becomes ς at the end
@@ -120,10 +122,14 @@ def checked_time(text: str | None, field: str) -> datetime | None:
 
 
 def checked_words(search: str) -> tuple[str, ...]:
-    """Splits a search at white space, and returns its words, each once."""
+    """Splits a search at white space, and returns its words, each once.
+
+    Words in quotes stay together as one. Quotes and commas around a word don't belong to it.
+    """
     if len(search) > LONGEST_SEARCH:
         raise InvalidParameter("q", f"may have {LONGEST_SEARCH} characters")
-    words = tuple(dict.fromkeys(search.split()))
+    given = (" ".join(each.split()) for each in _PHRASE_OR_WORD.findall(search))
+    words = tuple(dict.fromkeys(each.strip(f"{_QUOTES},; ") or each for each in given))
     if len(words) > MAX_WORDS or any(map(_FORBIDDEN_CHARACTER.search, words)):
         raise InvalidParameter("q", f"may have {MAX_WORDS} words, and no control characters")
     return words

@@ -61,7 +61,7 @@ _compiled = cache(re.compile)
 
 
 def searched_words(word: str) -> list[str]:
-    """Returns the word's searched form.
+    """Returns the searched form of a word, or of several in quotes.
 
     Some signs stand for several words, and an accent alone for the empty one.
     """

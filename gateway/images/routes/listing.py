@@ -6,7 +6,7 @@ from datetime import date
 from typing import Annotated, Literal
 
 from fastapi import APIRouter, Query, Request, Response
-from pydantic import BaseModel
+from pydantic import BaseModel, BeforeValidator
 
 from common.domain.accounts.principal import Role
 from common.domain.images.label_checks import (
@@ -59,7 +59,7 @@ Sha256 = Annotated[
 ]
 WORDS = (
     f"up to {MAX_WORDS} words, each of which is a part of the file name, the key, a tag, `metadata.alt` "
-    "or a text in `embedded`"
+    "or a text in `embedded`. Words in quotes must follow each other"
 )
 Search = Annotated[str, Query(max_length=LONGEST_SEARCH, description=WORDS)]
 Trashed = Annotated[bool, Query(description="`true` lists only the images in the trash")]
@@ -69,8 +69,10 @@ WithKeys = Annotated[bool, Query(description="`true` adds the keys that end at t
 Public = Annotated[
     bool | None, Query(description="`true` lists only the images that are public now, and `false` only the others")
 ]
-TakenFrom = Annotated[date | None, Query(description="only images that were taken on this day or later")]
-TakenUntil = Annotated[date | None, Query(description="only images that were taken on this day or earlier")]
+# Pydantic alone would read a number as seconds since 1970.
+Day = Annotated[date, BeforeValidator(lambda text: date.strptime(text, "%Y-%m-%d"))]
+TakenFrom = Annotated[Day | None, Query(description="only images that were taken on this day or later")]
+TakenUntil = Annotated[Day | None, Query(description="only images that were taken on this day or earlier")]
 Order = Annotated[
     Literal["newest", "oldest", "taken"],
     Query(description="which images come first; `taken` begins with the latest photo, and ends with the undated ones"),

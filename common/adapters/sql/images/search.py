@@ -53,7 +53,7 @@ def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]
 
     Parsing JSON is slow, so it is only done for rows whose stored text may contain the words.
     """
-    words = [part for word in words for part in searched_words(word)]
+    words = [" ".join(searched_words(word)) for word in words]
     searched = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres), _C.embedded)
     metadata: ColumnElement[str] = _C.metadata_json
     if not is_postgres:
@@ -70,20 +70,20 @@ def _stored_part(word: str) -> str:
 
 
 def _joined(*texts: ColumnElement[str]) -> ColumnElement[str]:
-    """No word has a space, so none is found across two texts."""
+    """No word has a tab, so none is found across two texts."""
     joined: ColumnElement[str] = func.coalesce(texts[0], "", type_=Text)
     for text in texts[1:]:
-        joined = joined + " " + func.coalesce(text, "", type_=Text)
+        joined = joined + "\t" + func.coalesce(text, "", type_=Text)
     return joined
 
 
 def _tags() -> ColumnElement[str]:
-    """The tags, separated by spaces.
+    """The tags, separated by tabs.
 
     They have no control characters, so their JSON only escapes backslashes and quotes.
     """
     inner = func.substr(_C.tags, len('["') + 1, func.length(_C.tags) - len('[""]'), type_=Text)
-    return _replaced(inner, {"\\\\": "\x01", '\\"': "\x02", '","': " ", "\x01": "\\", "\x02": '"'})
+    return _replaced(inner, {"\\\\": "\x01", '\\"': "\x02", '","': "\t", "\x01": "\\", "\x02": '"'})
 
 
 def _alt(*, is_postgres: bool) -> ColumnElement[str]:
