@@ -15,6 +15,8 @@ from common.adapters.sql.schema.migrate import config_for
 FIRST_ONLINE_REVISION = "0020"
 # The upgrade to a major version stops all programs first, so its revisions may drop columns and defaults.
 MAJOR_STEP_REVISIONS = {"0059", "0060"}
+# These drop their triggers' functions, which no program calls, and create them again in the same transaction.
+TRIGGER_REVISIONS = {"0071"}
 # These rewrite whole tables while no program runs, and need a connection to do so.
 UNLINTED_REVISIONS = {"0061"}
 
@@ -27,6 +29,8 @@ def write_revisions(folder: Path) -> None:
         with (folder / f"{script.revision}.sql").open("w") as config.output_buffer:
             if script.revision in MAJOR_STEP_REVISIONS:
                 config.output_buffer.write("-- squawk-ignore-file ban-drop-column, ban-drop-default\n")
+            if script.revision in TRIGGER_REVISIONS:
+                config.output_buffer.write("-- squawk-ignore-file ban-drop-function\n")
             command.upgrade(config, f"{script.down_revision}:{script.revision}", sql=True)
 
 
