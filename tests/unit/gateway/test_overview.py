@@ -107,7 +107,7 @@ async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
             assert {each.status_code for each in responses} == {status}
 
         figures = {"summary", "workers", "workers_wanted", "jobs", "accounts", "failures", "minutes"}
-        assert set(responses[0].json()) == {*figures, "services"}
+        assert set(responses[0].json()) == {*figures, "services", "sources"}
         assert responses[0].json()["services"] == (await world.http.get("/health/ready")).json()["checks"]
         assert reads.call_count == 1
 
