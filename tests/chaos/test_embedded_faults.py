@@ -113,7 +113,7 @@ def test_a_picture_that_takes_the_service_down_each_time_harms_no_other(tmp_path
             assert stack.gateway is not None
             (tmp_path / "go").touch()
             stack.gateway.wait()
-            with sqlite3.connect(embedded.data / "images.db") as rows:
+            with closing(sqlite3.connect(embedded.data / "images.db")) as rows:
                 statuses = f"SELECT processing, group_concat(DISTINCT {STATUS}) FROM renditions GROUP BY 1"  # noqa: S608
                 ends = dict(rows.execute(statuses))
             if ends[SLOW] == "completed":
