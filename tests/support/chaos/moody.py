@@ -7,6 +7,7 @@ SLOW_SECONDS.
 import os
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 from cli.main import main
@@ -38,5 +39,5 @@ def render(files: Files, text: str, limits: Limits, **how) -> Rendered:
 
 
 if __name__ == "__main__":
-    vars(app)["RENDER"] = "tests.support.chaos.moody:render"
+    app.RenderPool = partial(app.RenderPool, render="tests.support.chaos.moody:render")
     main()
