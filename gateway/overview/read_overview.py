@@ -81,7 +81,10 @@ One that takes over a second keeps its last result, or is left out."""
 
 
 async def read_sources(ports: Ports) -> list[SourceCache]:
-    """Raises Unavailable."""
+    """Returns the sources' cached bytes and their limits.
+
+    Raises Unavailable.
+    """
     return [
         SourceCache(
             name=each.name, cached_bytes=await ports.variants.charged_bytes(each.name), max_bytes=each.max_bytes
