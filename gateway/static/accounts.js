@@ -10,10 +10,11 @@ import { plural } from "./words.js"
 const ACCOUNTS_NAMED = 10
 
 /**
- * Returns whether these pictures may go to the trash. It asks only if other accounts would lose some.
- * @param {Image[]} images
+ * Returns whether a change of these pictures may go ahead. It asks only if some belong to other accounts, and names those.
+ * @param {{ owner: string }[]} images
+ * @param {{ question: string, answer: string, effect?: string }} words
  */
-export async function mayTrash(images) {
+export async function mayChange(images, { question, answer, effect = "" }) {
   const foreign = images.filter(({ owner }) => owner !== user().id)
   if (!foreign.length) return true
   /** @type {Map<string, number>} */
@@ -24,8 +25,12 @@ export async function mayTrash(images) {
   const parts = largest.map(([owner, count]) => `${plural(count, "picture")} of ${labelOf(owner)}`)
   if (counts.size > largest.length) parts.push(`pictures of ${plural(counts.size - largest.length, "more account")}`)
   const whose = new Intl.ListFormat("en").format(parts)
-  return confirmed(`Move ${plural(images.length, "picture")} to the trash? This includes ${whose}. Their links stop working.`, "Move to the trash")
+  return confirmed(`${question} This includes ${whose}. ${effect}`.trim(), answer)
 }
+
+/** @param {Image[]} images */
+export const mayTrash = (images) =>
+  mayChange(images, { question: `Move ${plural(images.length, "picture")} to the trash?`, answer: "Move to the trash", effect: "Their links stop working." })
 
 /** Returns the id of the account that the admin chooses, or "". */
 export async function askForAccount() {
