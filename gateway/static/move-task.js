@@ -20,8 +20,15 @@ import { outOf, plural } from "./words.js"
  * @typedef {import("./client/index.js").Image} Image
  * @typedef {{ image: Image, key: string, filename: string }} Move A picture, and the key and name that it shall have.
  * @typedef {Error & { status?: number, slug?: string }} Failure
- * @typedef {{ where: string, isUndo?: boolean, onMoved?: () => void, onUndone?: () => void }} Options `where` is "to kitchen", say.
- *   The functions are called if every picture has moved, or has moved back.
+ */
+
+/**
+ * @typedef {object} Options
+ * @property {string} where For the report: "to kitchen", say.
+ * @property {{ from: string, to: string }} [renamed] The key prefixes of a folder that is renamed as a whole.
+ * @property {boolean} [isUndo]
+ * @property {() => void} [onMoved] Called if every picture has moved.
+ * @property {() => void} [onUndone] Called if every picture has moved back.
  */
 
 // A browser sends no more to one server at once.
