@@ -51,6 +51,14 @@ export async function refresh(id) {
   update(found)
 }
 
+// Finds out whether somebody else has trashed or moved the opened picture, or changed its window.
+export async function recheckOpened() {
+  if (!stored) return
+  const found = await service.get(stored.id)
+  if (found.id !== stored?.id) return
+  if (["trashed", "key", "public_from", "public_until"].some((name) => found[name] !== stored[name])) await refresh(found.id)
+}
+
 export function edit(fields) {
   drafts.set(stored.id, { ...drafts.get(stored.id), ...fields })
   show(stored)

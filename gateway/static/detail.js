@@ -119,15 +119,6 @@ export function watchDetail() {
   }
 }
 
-// Finds out whether somebody else has trashed or moved the opened picture, or changed its window.
-export async function recheckOpened() {
-  if (!image) return
-  const found = await service.get(image.id)
-  if (found.id !== image?.id) return
-  if (found.trashed) leaveTrashed(found)
-  else if (["key", "public_from", "public_until"].some((name) => found[name] !== image[name])) await refresh(found.id)
-}
-
 // An event of the stream.
 export async function tell({ type, data }) {
   const id = data.image_id ?? data.id

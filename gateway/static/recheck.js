@@ -1,7 +1,7 @@
 // Trashing, restoring and moving cause no events. So the page compares its list with the service's: now and then, and when the user returns.
 
 import { service } from "./api.js"
-import { recheckOpened } from "./detail.js"
+import { recheckOpened } from "./detail-state.js"
 import { recount } from "./filter.js"
 import { rereadFolders } from "./folders.js"
 import { showHeld } from "./held-changes.js"
