@@ -1,0 +1,1 @@
+// Says so if a script of the page fails to load.
