@@ -1,6 +1,7 @@
 // The picture that is opened, and what the user has changed but the service doesn't have yet. Such a draft belongs to its picture,
 // and stays until it is saved, whichever picture is opened meanwhile.
 
+import { mayChange } from "./accounts.js"
 import { patient, service } from "./api.js"
 import { say } from "./dom.js"
 import { retag, update } from "./list.js"
@@ -8,10 +9,13 @@ import { altOf } from "./snippets.js"
 import { typedTags } from "./words.js"
 
 const NO_SLASH = "A name can't contain / or \\."
+const ASKED_ONCE = "You are asked only once while it is open."
 
 // By id: `{filename, alt, focus, tag}`, of which any may be missing.
 const drafts = new Map()
 const problems = new Map()
+// By id, a promise of whether the picture may be changed. A yes lasts until the picture is opened anew.
+const consents = new Map()
 const listeners = []
 // As the service has it.
 let stored = null
@@ -34,12 +38,31 @@ export function show(found) {
   if (isNew && stored) save(stored.id)
   stored = image = found
   if (!found) return
+  if (isNew) consents.delete(found.id)
   const { filename, alt = altOf(found), focus = found.focus } = drafts.get(found.id) ?? {}
   image = { ...found, filename: filename?.trim() || found.filename, focus, metadata: { ...found.metadata, alt } }
   for (const listener of listeners) listener(image, isNew)
 }
 
 export const storedImage = () => stored
+
+async function mayEdit(picture, { question = `Change “${picture.filename}”?`, answer = "Change it", effect = "" } = {}) {
+  const { id } = picture
+  if (!consents.has(id)) consents.set(id, mayChange([picture], { question, answer, effect: `${effect} ${ASKED_ONCE}`.trim() }))
+  const isAgreed = await consents.get(id)
+  if (!isAgreed) consents.delete(id)
+  return isAgreed
+}
+
+/**
+ * Returns whether the opened picture may be changed, and is still open. For another account's picture, it asks until the answer is yes.
+ * @param {{ question?: string, answer?: string, effect?: string }} [words] As for `mayChange`.
+ * @returns {Promise<boolean>}
+ */
+export async function mayChangeOpened(words) {
+  const opened = stored
+  return (await mayEdit(opened, words)) && stored?.id === opened.id
+}
 
 export async function refresh(id) {
   const before = changes
