@@ -6,6 +6,7 @@ import { addUploads, dropUpload } from "./list.js"
 import { Report } from "./report.js"
 import { UploadTask } from "./upload-task.js"
 import { isReplacing } from "./versions.js"
+import { whereAre } from "./whereabouts.js"
 import { isFinal, outOf, plural } from "./words.js"
 
 const SHOW_MILLISECONDS = 100
@@ -18,8 +19,8 @@ const ended = new Map()
 const having = (...states) => [...tasks].filter(({ state }) => states.includes(state))
 let showing = null
 let closing = null
-// The folder that is being renamed, moved or deleted.
-let changing = null
+// The folders that are being renamed, moved or deleted.
+const changing = []
 
 const batch = {
   // The user's answer for all names that are taken.
@@ -41,11 +42,11 @@ export async function withoutUploads(folder, change) {
   if (coming.some((task) => task.folder.startsWith(folder))) {
     return say(`Files are still being uploaded to “${nameOf(folder)}”. Wait until they are there, or cancel them.`)
   }
-  changing = folder
+  changing.push(folder)
   try {
     await change(folder)
   } finally {
-    changing = null
+    changing.splice(changing.indexOf(folder), 1)
   }
 }
 
@@ -57,8 +58,9 @@ export async function add(files) {
     const [, below, name] = path.normalize().match(/^(.*\/)?(.*)$/s)
     return { ...others, name, folder: openFolder() + (below ?? "") }
   })
-  if (changing && placed.some(({ folder }) => folder.startsWith(changing))) {
-    say(`“${nameOf(changing)}” is being moved or deleted. Add the files again when that is done.`)
+  const closed = changing.find((each) => placed.some(({ folder }) => folder.startsWith(each)))
+  if (closed !== undefined) {
+    say(`“${nameOf(closed)}” is being moved or deleted. Add the files again when that is done.`)
     return []
   }
   if (!having("sending", "processing").length) clear()
@@ -115,7 +117,8 @@ function showEnd() {
   const added = completed.length - replaced
   const done = [added && `${plural(added, "picture")} added`, replaced && `${plural(replaced, "picture")} replaced`].filter(Boolean)
   const lists = [listOf("Failed", having("failed")), listOf("Skipped", having("skipped"))]
-  report.ended(done.join(", ") || "Nothing was added", others().join(" · "), lists, clear)
+  const note = [...others(), whereAre(completed.map(({ key }) => key))].filter(Boolean).join(" · ")
+  report.ended(done.join(", ") || "Nothing was added", note, lists, clear)
   if (completed.length === tasks.size) closing = setTimeout(clear, GOOD_NEWS_MILLISECONDS)
 }
 

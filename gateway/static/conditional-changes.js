@@ -5,7 +5,7 @@ import { jsonOf, retrying } from "./client/network.js"
 
 /**
  * @typedef {import("./client/index.js").Image} Image
- * @typedef {{ key: string, filename?: string }} Changes
+ * @typedef {import("./client/index.js").Changes} Changes
  */
 
 /** @type {WeakMap<Image, string | null>} */
@@ -29,8 +29,9 @@ export function change(image, changes, headers) {
 }
 
 /**
- * Changes an image, unless `whyNot` has a reason against that in its present state. The reason is thrown as a conflict.
- * @param {Image} image as `change` has returned it
+ * Changes an image, unless `whyNot` has a reason against that in its present state. The reason is thrown as a conflict,
+ * with that state as `now`. The service refuses the change if the image has changed since it was checked.
+ * @param {Image} image It isn't read first if `change` has returned it.
  * @param {Changes} changes
  * @param {(now: Image) => string | false} whyNot
  * @returns {Promise<Image>}
@@ -46,7 +47,7 @@ export async function changeUnless(image, changes, whyNot) {
   }
   return patient.update(image, (now) => {
     const reason = whyNot(now)
-    if (reason) throw Object.assign(new Error(reason), { status: 409 })
+    if (reason) throw Object.assign(new Error(reason), { status: 409, now })
     return changes
   })
 }

@@ -1,13 +1,13 @@
 // Replacing the opened picture's file: the button, the drop, and what the user is told before, during and after it.
 
 import { pathOf, patient, service, sources } from "./api.js"
-import { image, onShow, save } from "./detail-state.js"
+import { image, onShow, refresh, save } from "./detail-state.js"
 import { button, confirmed, find, make, say, sayError } from "./dom.js"
 import { update } from "./list.js"
 import { replace } from "./replace.js"
 import { restoreVersion, wasRestored } from "./restore-version.js"
 import { user } from "./session.js"
-import { moveToTrash, restore as restoreFromTrash } from "./trash.js"
+import { trashReplaced } from "./trash.js"
 
 const LINKS_IN_GENERAL = "Links with /i/ still show the old picture. Only links by a source's path show the new one, once caches expire."
 const NO_VERSION = "This picture has no path, so there will be no earlier version to restore. The old picture stays in the list until you delete it."
@@ -103,7 +103,9 @@ async function goOn(old, { image: fresh, missing, hiding }) {
     missing.length && `These sizes can't be made from it: ${missing.join(", ")}.`,
     hiding.length && `These sizes are left out, because the area that they hide may be elsewhere in the new file: ${hiding.join(", ")}. Hide it again in the playground.`,
   ]
-  await offerToDelete(fresh, old, more.filter(Boolean).join(" "))
+  // `old` was read while it had the key. As an earlier version, it is deleted only if it still is one.
+  const earlier = { ...old, key: null, former_key: fresh.key }
+  await offerToDelete(fresh, earlier, more.filter(Boolean).join(" "))
   notify(old.id, {})
   if (image?.id === old.id) location.replace(`#${fresh.id}`)
   else say(`${old.filename} is replaced.`)
@@ -128,14 +130,17 @@ async function aboutLinks(fresh) {
 
 async function offerToDelete(fresh, old, more = "") {
   const close = () => notify(fresh.id, {})
-  const undo = async () => {
-    await restoreFromTrash([old])
-    if (!(await service.get(old)).trashed) await offerToDelete(fresh, old, more)
-  }
   const remove = async () => {
-    if (!(await moveToTrash([old]))) return say("The old picture wasn't deleted. Close this picture to see why.")
-    // The page's own notice is behind the dialog.
-    notify(fresh.id, { parts: [make("p", {}, "The old picture is in the trash."), button("Undo", () => undo().catch(sayError)), button("OK", close)] })
+    try {
+      const undo = await trashReplaced(old, () => offerToDelete(fresh, old, more))
+      // The page's own notice is behind the dialog.
+      if (undo) notify(fresh.id, { parts: [make("p", {}, "The old picture is in the trash."), button("Undo", undo), button("OK", close)] })
+    } catch (error) {
+      const again = !error.now && error.status !== 404 && button("Try again", remove)
+      const parts = [make("p", {}, `The old picture wasn't deleted. ${error.message}`), again, button("OK", close)]
+      notify(fresh.id, { parts: parts.filter(Boolean), isBad: true })
+      if (error.now) await refresh(fresh.id).catch(sayError)
+    }
   }
   const text = make("p", {}, make("b", {}, "Replaced. "), `The old picture is “${old.filename}”. ${await aboutLinks(fresh).catch(() => LINKS_IN_GENERAL)} ${more}`)
   notify(fresh.id, { parts: [text, button("Delete the old picture", remove), button("Keep it", close)] })

@@ -1,5 +1,7 @@
 // Gives pictures their new keys, a few at a time, and reports what happened. No picture ever overwrites another.
 
+import { service } from "./api.js"
+import { withoutUploads } from "./batch.js"
 import { numbered } from "./clashes.js"
 import { change, changeUnless } from "./conditional-changes.js"
 import { refresh, storedImage } from "./detail-state.js"
@@ -12,23 +14,24 @@ import { limited } from "./pacing.js"
 import { Report } from "./report.js"
 import { matches } from "./search.js"
 import { list } from "./tiles.js"
-import { forgetUndo, rememberUndo } from "./undo.js"
+import { rememberUndo, undo } from "./undo.js"
 import { isEarlier, isReplacing } from "./versions.js"
+import { followRenames, forgetRename, rememberRename, theFolder } from "./whereabouts.js"
 import { outOf, plural } from "./words.js"
 
 /**
  * @typedef {import("./client/index.js").Image} Image
  * @typedef {{ image: Image, key: string, filename: string }} Move A picture, and the key and name that it shall have.
- * @typedef {Error & { status?: number, slug?: string }} Failure
+ * @typedef {Error & { status?: number, slug?: string, now?: Image }} Failure
  */
 
 /**
  * @typedef {object} Options
  * @property {string} where For the report: "to kitchen", say.
  * @property {{ from: string, to: string }} [renamed] The key prefixes of a folder that is renamed as a whole.
- * @property {boolean} [isUndo]
+ * @property {import("./undo.js").Step} [undoes] The step that this task takes back.
  * @property {() => void} [onMoved] Called if every picture has moved.
- * @property {() => void} [onUndone] Called if every picture has moved back.
+ * @property {() => void} [onUndone] Called if every picture that can has moved back.
  */
 
 // A browser sends no more to one server at once.
@@ -65,9 +68,9 @@ function whyNotMoved(image) {
  * @param {Image} now
  */
 function whyNotMovedBack({ image, key }, now) {
-  if (now.trashed) return "It is in the trash. Restore it, and try again."
+  if (now.trashed && !image.trashed) return "It is in the trash. Restore it, and try again."
   // It is back already if only the response to an earlier attempt was lost.
-  return now.key !== image.key && now.key !== key && "It was moved or replaced meanwhile."
+  return keyOf(now) !== keyOf(image) && keyOf(now) !== key && "It was moved or replaced meanwhile."
 }
 
 /**
@@ -94,7 +97,15 @@ class MoveTask {
   #moved = new Map()
   /** @type {Map<Move, string>} */
   #failed = new Map()
+  /**
+   * The failed moves for which another attempt would fail too.
+   * @type {Set<Move>}
+   */
+  #hopeless = new Set()
+  /** @type {import("./whereabouts.js").Follow | undefined} */
+  #follow
   #isStopped = false
+  #rename
   #moves
   #options
   // The places that this task has planned or tried, which a numbered picture must leave alone.
@@ -107,30 +118,85 @@ class MoveTask {
   constructor(moves, options) {
     this.#moves = moves
     this.#options = options
+    this.#rename = options.renamed && moves[0] && { owner: moves[0].image.owner, ...options.renamed }
     this.#wanted = new Set(moves.map(({ image, key }) => placeOf(image, key)))
   }
 
   // Moves those that haven't moved yet. The report and Undo cover all runs.
   async run() {
     if (isBusy()) return
+    // Files that are on their way into a renamed folder would bring it back.
+    await (this.#rename ? withoutUploads(this.#rename.from, () => this.#runOnce()) : this.#runOnce())
+  }
+
+  async #runOnce() {
     isRunning = true
     this.#isStopped = false
     this.#failed.clear()
-    if (!this.#options.isUndo) rememberUndo(this.#undo)
+    const isUndo = Boolean(this.#options.undoes)
+    if (!isUndo) this.#remember()
     const images = this.#moves.map(({ image }) => image)
-    await holdChanges(images, () => this.#moveRest()).finally(() => {
+    let whatStays = ""
+    try {
+      await holdChanges(images, () => this.#moveRest())
+      if (isUndo && !this.#left().length) whatStays = await this.#whatStays()
+    } finally {
       isRunning = false
-    })
+    }
+    if (this.#rename && !this.#moved.size) forgetRename(this.#rename)
     rereadFolders()
-    this.#showEnd()
+    this.#showEnd(whatStays)
   }
 
-  #undo = async () => {
-    if (isBusy()) return
-    forgetUndo(this.#undo)
-    const back = [...this.#moved].map(([{ image: old }, image]) => ({ image, key: old.key ?? old.filename, filename: old.filename }))
-    if (back.length) await moveAll(back, { where: "back", isUndo: true, onMoved: this.#options.onUndone })
-    else say("No picture was moved.")
+  #remember() {
+    rememberUndo(this.#takeBack)
+    if (this.#rename) rememberRename(this.#rename)
+    // Only now, so that the way back doesn't follow this task's own rename.
+    this.#follow ??= followRenames()
+  }
+
+  #takeBack = async () => {
+    if (isBusy()) return false
+    if (!this.#moved.size) {
+      say("No picture was moved.")
+      return true
+    }
+    const { renamed, onUndone } = this.#options
+    const waysBack = new Map([...this.#moved].map(([move, now]) => [move, this.#wayBack(move.image, now)]))
+    const reversed = renamed && { from: renamed.to, to: renamed.from }
+    const back = new MoveTask([...waysBack.values()], { where: "back", undoes: this.#takeBack, renamed: reversed })
+    await back.run()
+
+    for (const [move, wayBack] of waysBack) {
+      if (back.#moved.has(wayBack) || back.#hopeless.has(wayBack)) this.#moved.delete(move)
+    }
+    if (this.#moved.size) return false
+    if (this.#rename) forgetRename(this.#rename)
+    if (back.#moved.size) onUndone?.()
+    return true
+  }
+
+  /**
+   * @param {Image} old
+   * @param {Image} now
+   * @returns {Move}
+   */
+  #wayBack({ owner, key, filename }, now) {
+    return { image: now, key: key && this.#follow ? this.#follow(owner, key) : filename, filename }
+  }
+
+  // Undoing a rename takes back only its own pictures, and not those that were in the new folder or came later.
+  async #whatStays() {
+    if (!this.#rename) return ""
+    const { owner, from, to } = this.#rename
+    // Such a folder stays anyway.
+    if (to.startsWith(from)) return ""
+    try {
+      const { done } = await service.images({ keyPrefix: from, owner }).next()
+      return done ? "" : `Other pictures are still in ${theFolder(from)}.`
+    } catch {
+      return `Other pictures may still be in ${theFolder(from)}.`
+    }
   }
 
   #left() {
@@ -143,7 +209,7 @@ class MoveTask {
     const leaving = new Map()
     // Of the pictures that want one place, the first gets it, whichever request would be faster.
     const arriving = new Map()
-    const direction = this.#options.isUndo ? -1 : 1
+    const direction = this.#options.undoes ? -1 : 1
     const ordered = this.#left().toSorted((a, b) => direction * (a.key.length - b.key.length))
     const steps = ordered.map((move) => {
       const place = placeOf(move.image, move.key)
@@ -164,14 +230,20 @@ class MoveTask {
       this.#isStopped = true
     })
     const reason = whyNotMoved(move.image)
-    if (reason) return void this.#failed.set(move, reason)
+    if (reason) {
+      this.#failed.set(move, reason)
+      this.#hopeless.add(move)
+      return
+    }
     try {
       const image = await this.#send(move)
       this.#moved.set(move, image)
       show(image)
     } catch (error) {
-      const { status, message } = /** @type {Failure} */ (error)
+      const { status, message, now } = /** @type {Failure} */ (error)
       this.#failed.set(move, message)
+      const isMovedOn = now && !now.trashed
+      if (status === 404 || isMovedOn) this.#hopeless.add(move)
       // The client has already waited and tried again, so the others would fail too.
       this.#isStopped ||= !status || status === 429 || status >= 500
     }
@@ -202,24 +274,34 @@ class MoveTask {
    * @param {{ key: string, filename?: string }} changes
    */
   #change(move, changes) {
-    if (!this.#options.isUndo) return change(move.image, changes)
+    if (!this.#options.undoes) return change(move.image, changes)
     return changeUnless(move.image, changes, (now) => whyNotMovedBack(move, now))
   }
 
-  #showEnd() {
-    const { where, isUndo, onMoved } = this.#options
+  /** @param {string} whatStays */
+  #showEnd(whatStays) {
+    const { where, undoes, onMoved } = this.#options
     const left = this.#left()
+    const trashed = [...this.#moved.values()].filter((image) => image.trashed)
+    const arrived = this.#moved.size - trashed.length
     const renamed = [...this.#moved].filter(([{ key }, image]) => key !== keyOf(image))
     const untried = left.length - this.#failed.size
-    const title = `${left.length ? outOf(this.#moved.size, this.#moves.length) : plural(this.#moved.size, "picture")} moved ${where}`
-    const counts = [this.#failed.size && `${this.#failed.size} failed.`, untried && `${untried} not tried.`, this.#moved.size && PATHS_CHANGED]
+    const title = `${arrived < this.#moves.length ? outOf(arrived, this.#moves.length) : plural(arrived, "picture")} moved ${where}`
+    const counts = [
+      this.#failed.size && `${this.#failed.size} failed.`,
+      untried && `${untried} not tried.`,
+      trashed.length && `${trashed.length} in the trash.`,
+      whatStays,
+      arrived && PATHS_CHANGED,
+    ]
     const lists = [
       { title: "Failed", lines: [...this.#failed].map(([{ image }, reason]) => [folderOf(image.key ?? "") + image.filename, reason]) },
+      { title: "In the trash", lines: trashed.map((image) => [image.filename, `Somebody has deleted it. If it is restored, its path is ${keyOf(image)}`]) },
       { title: "Name taken, both kept", lines: renamed.map(([{ filename }, image]) => [filename, `Its path is now ${keyOf(image)}`]) },
     ]
     const actions = [
-      left.some(({ image }) => !whyNotMoved(image)) && ["Try again", () => this.run()],
-      this.#moved.size > 0 && !isUndo && ["Undo", this.#undo],
+      left.some((move) => !this.#hopeless.has(move)) && ["Try again", () => (undoes ? undo(undoes) : this.run())],
+      this.#moved.size > 0 && !undoes && ["Undo", () => undo(this.#takeBack)],
     ]
     report.ended(title, counts.filter(Boolean).join(" "), lists)
     report.offer(actions.filter(Boolean))

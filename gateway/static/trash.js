@@ -1,10 +1,12 @@
 // Puts pictures into the trash, and gets them back. That isn't final, so only an admin is asked.
 
-import { mayTrash } from "./accounts.js"
+import { mayChange, mayTrash } from "./accounts.js"
 import { patient } from "./api.js"
 import { each } from "./bulk.js"
 import { numbered } from "./clashes.js"
+import { changeUnless } from "./conditional-changes.js"
 import { named } from "./deleting.js"
+import { find, say } from "./dom.js"
 import { recount } from "./filter.js"
 import { folderOf, rereadFolders } from "./folders.js"
 import { openHiddenFiles } from "./hidden-files.js"
@@ -13,12 +15,26 @@ import { notify } from "./notice.js"
 import { recheckList } from "./recheck.js"
 import { takeDown } from "./takedown.js"
 import { focusTiles, keepPlace } from "./tiles.js"
-import { forgetUndo, rememberUndo } from "./undo.js"
+import { forgetUndo, rememberUndo, undo } from "./undo.js"
+import { followRenames, whereAre } from "./whereabouts.js"
 
-/** @typedef {import("./client/index.js").Image} Image */
+/**
+ * @typedef {import("./client/index.js").Image} Image
+ * @typedef {import("./whereabouts.js").Follow} Follow
+ */
+
+/**
+ * What a restore has done.
+ * @typedef {object} Outcome
+ * @property {Map<Image, Image>} restored Each picture as it was asked for, and as it is now.
+ * @property {Image[]} renamed Those that got a number, as they are now.
+ * @property {Image[]} hidden
+ * @property {Image[]} gone
+ */
 
 const MAX_NUMBER = 100
 const FILE_IS_HIDDEN = "Its file was taken down or hidden. Lift that in Hidden files, and then restore it."
+const IS_RESTORED = "Somebody has restored this version meanwhile."
 
 const are = (/** @type {Image[]} */ images) => `${named(images)} ${images.length === 1 ? "is" : "are"}`
 
@@ -30,75 +46,142 @@ export async function moveToTrash(images) {
   const [uploads, copies] = [images.filter(({ is_copy }) => !is_copy), images.filter(({ is_copy }) => is_copy)]
   if (!(await mayTrash(uploads))) return false
   keepPlace(images)
-  const trashing = each(uploads, "Moving to the trash:", "moved to the trash", trashOne)
-  let isUndone = false
-  // A deletion that still runs can be undone, too.
-  const undo = async () => {
-    if (!forgetUndo(undo)) return
-    isUndone = true
-    await bringBack(await trashing)
-  }
-  rememberUndo(undo)
-  const trashed = await trashing
-  if (!trashed.length) forgetUndo(undo)
-  if (trashed.length && !isUndone) notify(`${are(trashed)} in the trash.`, ["Undo", undo])
-  const isDone = !isUndone && trashed.length === uploads.length && (!copies.length || (await takeDown(copies)))
+  const deletion = new Deletion(each(uploads, "Moving to the trash:", "moved to the trash", trashOne))
+  const trashed = await deletion.announce()
+  const isDone = !deletion.isWithdrawn && trashed.length === uploads.length && (!copies.length || (await takeDown(copies)))
   finish(trashed)
   return isDone
 }
 
+/**
+ * For an opened picture, whose dialog covers the page's reports. Returns what its Undo calls, or null if the user cancels.
+ * Throws if the picture isn't trashed.
+ * @param {Image} image
+ * @param {() => void} onUndone
+ */
+export async function trashReplaced(image, onUndone) {
+  if (!(await mayTrash([image]))) return null
+  await trashOne(image)
+  const deletion = new Deletion(Promise.resolve([image]), onUndone)
+  finish(await deletion.announce())
+  return deletion.undo
+}
+
 /** @param {Image} image */
 async function trashOne(image) {
+  // Once it is restored, an earlier version is the current picture, and would take all versions along.
+  const whyNot = (/** @type {Image} */ now) => !now.former_key && IS_RESTORED
   try {
-    update(await patient.trash(image))
+    update(await (image.former_key ? changeUnless(image, { trashed: true }, whyNot) : patient.trash(image)))
   } catch (/** @type {any} */ error) {
     if (error.status === 404) forget(image.id)
     throw error
   }
 }
 
-/** @param {Image[]} images */
-async function bringBack(images) {
-  if (!images.length) return
-  await restore(images)
-  rowOf(images[0].id)?.focus()
+// Pictures that go to the trash together, as one step of Undo. It can be undone while it still runs.
+class Deletion {
+  // Whether the user has asked to undo it.
+  isWithdrawn = false
+  #follow = followRenames()
+  #inTrash
+  #onUndone
+
+  /**
+   * @param {Promise<Image[]>} trashing
+   * @param {() => void} [onUndone]
+   */
+  constructor(trashing, onUndone) {
+    this.#inTrash = trashing
+    this.#onUndone = onUndone
+    rememberUndo(this.#takeBack)
+  }
+
+  undo = () => undo(this.#takeBack)
+
+  // Returns the pictures that are trashed, once it has ended.
+  async announce() {
+    const trashed = await this.#inTrash
+    if (!trashed.length) forgetUndo(this.#takeBack)
+    else if (!this.isWithdrawn) notify(`${are(trashed)} in the trash.`, ["Undo", this.undo])
+    return trashed
+  }
+
+  #takeBack = async () => {
+    this.isWithdrawn = true
+    const images = await this.#inTrash
+    if (!images.length) return true
+    const outcome = await restoreAll(images, this.#follow)
+    const left = images.filter((image) => !outcome.restored.has(image) && !outcome.gone.includes(image))
+    this.#inTrash = Promise.resolve(left)
+    const failed = left.filter((image) => !outcome.hidden.includes(image))
+    if (failed.length) notify(`${saidOf(outcome)} ${are(failed)} still in the trash.`.trim(), ["Undo", this.undo])
+    else tell(outcome)
+    finish([...outcome.restored.values()])
+    rowOf(images[0].id)?.focus()
+    if (outcome.restored.size === images.length) this.#onUndone?.()
+    // An opened picture covers the notice and the report.
+    else if (find("detail")?.matches("[open]")) say(saidOf(outcome) || `${are(left)} still in the trash.`)
+    return !left.length
+  }
 }
 
 /** @param {Image[]} images */
 export async function restore(images) {
-  /** @type {Image[]} */
-  const renamed = []
-  /** @type {Image[]} */
-  const hidden = []
+  if (!(await mayChange(images, { question: `Restore ${named(images)}?`, answer: "Restore", effect: "Their links work again." }))) return
+  const outcome = await restoreAll(images, followRenames())
+  tell(outcome)
+  finish([...outcome.restored.values()])
+}
+
+/**
+ * @param {Image[]} images
+ * @param {Follow} follow
+ */
+async function restoreAll(images, follow) {
+  /** @type {Outcome} */
+  const outcome = { restored: new Map(), renamed: [], hidden: [], gone: [] }
   keepPlace(images)
-  const restored = await each(images, "Restoring", "restored", async (image) => {
-    const restoring = patient.restore(image).catch(async (error) => {
-      if (error.slug !== "key-taken") throw error
-      const beside = await restoreBeside(await patient.get(image))
-      renamed.push(beside)
-      return beside
-    })
+  await each(images, "Restoring", "restored", async (image) => {
     try {
-      update(await restoring)
+      const restored = await restoreOne(image, follow).catch(async (error) => {
+        if (error.slug !== "key-taken") throw error
+        const beside = await restoreBeside(await patient.get(image), follow)
+        outcome.renamed.push(beside)
+        return beside
+      })
+      outcome.restored.set(image, restored)
+      update(restored)
     } catch (/** @type {any} */ error) {
+      if (error.status === 404) outcome.gone.push(image)
       if (error.slug !== "hidden-file") throw error
-      hidden.push(image)
+      outcome.hidden.push(image)
       throw new Error(FILE_IS_HIDDEN, { cause: error })
     }
   })
-  const words = [restored.length && saidOf(restored, renamed), hidden.length && `${are(hidden)} taken down or hidden, and can't be restored yet.`].filter(Boolean)
-  if (words.length) notify(words.join(" "), hidden.length ? ["Open hidden files", openHiddenFiles] : undefined)
-  finish(restored)
+  return outcome
+}
+
+/**
+ * @param {Image} image as it was before its deletion, or in the trash
+ * @param {Follow} follow
+ */
+function restoreOne(image, follow) {
+  const { owner, key } = image
+  if (!key || follow(owner, key) === key) return patient.restore(image)
+  // If somebody else has restored it, it stays where it is.
+  return patient.update(image, ({ trashed_key }) => ({ trashed: false, ...(trashed_key && { key: follow(owner, trashed_key) }) }))
 }
 
 /**
  * Restores a picture whose key another has taken, under the first numbered name that is free.
  * @param {Image} image
+ * @param {Follow} follow
  */
-async function restoreBeside(image) {
-  const old = image.trashed_key
+async function restoreBeside(image, follow) {
   // Somebody else has restored it.
-  if (!old) return image
+  if (!image.trashed_key) return image
+  const old = follow(image.owner, image.trashed_key)
   const folder = folderOf(old)
   for (let number = 2; ; number++) {
     try {
@@ -110,11 +193,28 @@ async function restoreBeside(image) {
   }
 }
 
+/** @param {Outcome} outcome */
+function tell(outcome) {
+  const words = saidOf(outcome)
+  if (words) notify(words, outcome.hidden.length ? ["Open hidden files", openHiddenFiles] : undefined)
+}
+
+/** @param {Outcome} outcome */
+function saidOf({ restored, renamed, hidden, gone }) {
+  const sentences = [
+    restored.size && saidOfRestored([...restored.keys()], renamed),
+    whereAre([...restored.values()].map(({ key }) => key ?? "")),
+    hidden.length && `${are(hidden)} taken down or hidden, and can't be restored yet.`,
+    gone.length && `${are(gone)} deleted for good, and can't be restored.`,
+  ]
+  return sentences.filter(Boolean).join(" ")
+}
+
 /**
  * @param {Image[]} restored
  * @param {Image[]} renamed
  */
-function saidOf(restored, renamed) {
+function saidOfRestored(restored, renamed) {
   if (!renamed.length) return `${are(restored)} restored.`
   const first = named(renamed.slice(0, 1))
   if (restored.length === 1) return `${are(restored)} restored as ${first}, because another picture has its name now.`

@@ -1,33 +1,53 @@
-// The deletions and moves that Ctrl+Z takes back, the latest first.
+// The deletions and moves that Undo and Ctrl+Z take back. A step stays until it is undone, so a failed attempt can be repeated.
 
-import { say } from "./dom.js"
+import { say, sayError } from "./dom.js"
 
 /**
- * Each function takes one step back, and then calls `forgetUndo` with itself.
- * @type {Set<() => unknown>}
+ * Takes back what is left of one action. It returns true once another attempt could take back no more.
+ * @typedef {() => boolean | void | Promise<boolean>} Step
+ */
+
+/**
+ * The latest is last.
+ * @type {Set<Step>}
  */
 const steps = new Set()
+/** @type {Set<Step>} */
+const running = new Set()
 
-/** @param {() => unknown} undo */
-export function rememberUndo(undo) {
-  // A step that is tried again becomes the latest.
-  steps.delete(undo)
-  steps.add(undo)
+/** @param {Step} step */
+export function rememberUndo(step) {
+  // An action that is tried again becomes the latest.
+  steps.delete(step)
+  steps.add(step)
 }
 
 /**
- * Returns false if it was forgotten already.
- * @param {() => unknown} undo
+ * For an action that has changed nothing after all.
+ * @param {Step} step
  */
-export const forgetUndo = (undo) => steps.delete(undo)
+export const forgetUndo = (step) => steps.delete(step)
 
 const refuse = () => say("A deletion for good can't be undone.")
 
 // Ctrl+Z stops here, because it would otherwise take back something older than the screen names.
 export const rememberFinalDeletion = () => rememberUndo(refuse)
 
-export function undoLatest() {
-  const undo = [...steps].at(-1)
-  if (undo) undo()
-  else say("There is nothing to undo.")
+/**
+ * Every button that undoes a step calls this, and not the step itself.
+ * @param {Step | undefined} step
+ */
+export async function undo(step) {
+  if (!step || !steps.has(step)) return say("There is nothing to undo.")
+  if (running.has(step)) return say("One moment: the last Undo isn't finished.")
+  running.add(step)
+  try {
+    if (await step()) steps.delete(step)
+  } catch (error) {
+    sayError(error)
+  } finally {
+    running.delete(step)
+  }
 }
+
+export const undoLatest = () => undo([...steps].at(-1))

@@ -4,8 +4,10 @@ import { askAbout, hashOf, numbered, placeFor, twinOf } from "./clashes.js"
 import { folderOf, rereadFolders } from "./folders.js"
 import { dropUpload, filterUpload, receive } from "./list.js"
 import { limited } from "./pacing.js"
+import { user } from "./session.js"
 import { chosenSizes } from "./sizes.js"
 import { checkSize, hasStalled, untilAnswered, uploadAnyLength } from "./uploads.js"
+import { followRenames } from "./whereabouts.js"
 import { isFinal } from "./words.js"
 
 // One check at a time keeps the order, and lets each see the names and bytes that earlier files have taken.
@@ -34,10 +36,13 @@ export class UploadTask {
   #isTwinWanted = false
   // Resolves when it is no longer under way.
   #arrival = null
+  #chosenFolder
+  #follow = followRenames()
 
   // `ifTaken`: what to do without asking if another picture has the name. `batch`: see batch.js.
   constructor({ file, name, folder, ifTaken }, row, batch) {
     Object.assign(this, { file, name, folder, ifTaken, row, batch, sizes: chosenSizes() })
+    this.#chosenFolder = folder
   }
 
   get filename() {
@@ -46,6 +51,8 @@ export class UploadTask {
 
   async run() {
     const { signal } = (this.#stopping = new AbortController())
+    // "Add anyway" and "Try again" may come after the folder was renamed.
+    this.folder = this.#follow(user().id, this.#chosenFolder)
     this.#become("sending")
     this.#tell("Waiting to be sent …")
     try {
