@@ -40,7 +40,7 @@ class ListFilter:
     tags: Sequence[str] = ()  # each image has all of them; see `compared_tag`
     key: str | None = None
     former_key: str | None = None
-    key_prefix: str | None = None  # what each key begins with, not empty
+    key_prefix: str | None = None  # what each key begins with, not empty; with `only_earlier`, each `former_key`
     sha256: str | None = None  # of the original, in lower case
     any_of: AnyOf | None = None  # only outside the trash
     # From `checked_words`. Each is a part of the file name, the key, a tag, the metadata's text `alt` or an embedded

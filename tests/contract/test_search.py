@@ -204,6 +204,17 @@ async def test_former_key_finds_the_earlier_versions_of_one_key(world):
     )
 
 
+async def test_a_key_prefix_finds_earlier_versions_by_their_former_key(world):
+    earlier = {}
+    for key in ("a/x", "b/x"):
+        earlier[key] = await completed(world.images, key=key, tags=("red",), sha256="a" * 64)
+        await completed(world.images, key=key, tags=("red",), sha256="b" * 64, asks_to_replace=True)
+
+    for filters in ({}, {"tag": "red"}, {"q": "red"}, {"sha256": "a" * 64}, {"order": "taken"}):
+        assert await listed(world, key_prefix="a/", only_earlier=True, **filters) == [earlier["a/x"]], filters
+    assert earlier["a/x"] not in await listed(world, key_prefix="a/")
+
+
 async def test_earlier_versions_can_be_left_out(world):
     old = await completed(world.images, key="a/x", tags=("a", "b", "pin", "red"), sha256="b" * 64)
     new = await completed(world.images, key="a/x", tags=("pin", "red"), sha256="a" * 64, asks_to_replace=True)

@@ -64,7 +64,9 @@ WORDS = (
 Search = Annotated[str, Query(max_length=LONGEST_SEARCH, description=WORDS)]
 Trashed = Annotated[bool, Query(description="`true` lists only the images in the trash")]
 Earlier = Annotated[bool, Query(description="`false` leaves out the earlier versions of replaced images")]
-OnlyEarlier = Annotated[bool, Query(description="`true` lists only the earlier versions of replaced images")]
+OnlyEarlier = Annotated[
+    bool, Query(description="`true` lists only earlier versions, and compares `key_prefix` with their `former_key`")
+]
 WithKeys = Annotated[bool, Query(description="`true` adds the keys that end at this level")]
 Public = Annotated[
     bool | None, Query(description="`true` lists only the images that are public now, and `false` only the others")

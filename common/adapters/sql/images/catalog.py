@@ -354,7 +354,8 @@ def _ids_with(any_of: AnyOf, owner: str | None) -> Select[Any]:
 def _prefix_conditions(wanted: ListFilter) -> list[ColumnElement[bool]]:
     if wanted.key_prefix is None:
         return []
-    return [func.substr(_key_column(wanted), 1, len(wanted.key_prefix)) == wanted.key_prefix]
+    key = _C.former_key if wanted.only_earlier else _key_column(wanted)
+    return [func.substr(key, 1, len(wanted.key_prefix)) == wanted.key_prefix]
 
 
 def _key_column(wanted: ListFilter) -> ColumnElement[str]:

@@ -112,7 +112,8 @@ class DatedPages:
             yield rare
         if wanted.status in BACKLOG_STATUSES:
             yield select(RENDITIONS.c.image_id).where(HAS_JOB)
-        if wanted.key_prefix is not None:
+        # The index of keys has no earlier versions.
+        if wanted.key_prefix is not None and not wanted.only_earlier:
             yield ids_under(wanted.owner, wanted.key_prefix)
         for variants in tag_variants:
             tagged = select(TAGS.c.image_id).where(TAGS.c.tag.in_(variants))
