@@ -1,7 +1,8 @@
-// What the page asks an admin, who sees the pictures of all accounts.
+// What the page asks an admin, who sees the pictures of all accounts. Every change of another account's picture is asked about here.
 
+import { service } from "./api.js"
 import { answerOf, button, confirmed, find, sayError, settled } from "./dom.js"
-import { findPeople, fullLabelOf, labelOf, learnNames } from "./names.js"
+import { fullLabelOf, interpretLabel, labelOf, learnNames } from "./names.js"
 import { user } from "./session.js"
 import { plural } from "./words.js"
 
@@ -9,14 +10,17 @@ import { plural } from "./words.js"
 
 const ACCOUNTS_NAMED = 10
 
+// A folder's pictures pass `mayTrash` twice, and must not be asked about again. Each action reads them anew.
+/** @type {WeakSet<Image>} */
+const warnedOf = new WeakSet()
+
 /**
- * Returns whether a change of these pictures may go ahead. It asks only if some belong to other accounts, and names those.
+ * Returns a sentence that names the other accounts among these pictures' owners, or "" if there is none.
  * @param {{ owner: string }[]} images
- * @param {{ question: string, answer: string, effect?: string }} words
  */
-export async function mayChange(images, { question, answer, effect = "" }) {
+export async function whoseAre(images) {
   const foreign = images.filter(({ owner }) => owner !== user().id)
-  if (!foreign.length) return true
+  if (!foreign.length) return ""
   /** @type {Map<string, number>} */
   const counts = new Map()
   for (const { owner } of foreign) counts.set(owner, (counts.get(owner) ?? 0) + 1)
@@ -24,13 +28,39 @@ export async function mayChange(images, { question, answer, effect = "" }) {
   await learnNames(largest.map(([owner]) => owner))
   const parts = largest.map(([owner, count]) => `${plural(count, "picture")} of ${labelOf(owner)}`)
   if (counts.size > largest.length) parts.push(`pictures of ${plural(counts.size - largest.length, "more account")}`)
-  const whose = new Intl.ListFormat("en").format(parts)
-  return confirmed(`${question} This includes ${whose}. ${effect}`.trim(), answer)
+  return `This includes ${new Intl.ListFormat("en").format(parts)}.`
+}
+
+/**
+ * Returns whether a change of these pictures may go ahead. It asks if some belong to other accounts, and names those.
+ * With a `warning`, it also asks about the user's own pictures.
+ * @param {{ owner: string }[]} images
+ * @param {{ question: string, answer: string, effect?: string, warning?: string }} words
+ */
+export async function mayChange(images, { question, answer, effect = "", warning = "" }) {
+  const whose = await whoseAre(images)
+  if (!whose && !warning) return true
+  return confirmed([question, warning, whose, effect].filter(Boolean).join(" "), answer)
+}
+
+/**
+ * @param {Image[]} images
+ * @param {string} [warning]
+ */
+export async function mayTrash(images, warning = "") {
+  if (images.every((image) => warnedOf.has(image))) return true
+  const question = `Move ${plural(images.length, "picture")} to the trash?`
+  const isAgreed = await mayChange(images, { question, answer: "Move to the trash", effect: "Their links stop working.", warning })
+  if (isAgreed && warning) for (const image of images) warnedOf.add(image)
+  return isAgreed
 }
 
 /** @param {Image[]} images */
-export const mayTrash = (images) =>
-  mayChange(images, { question: `Move ${plural(images.length, "picture")} to the trash?`, answer: "Move to the trash", effect: "Their links stop working." })
+export const mayRestore = (images) =>
+  mayChange(images, { question: `Restore ${plural(images.length, "picture")}?`, answer: "Restore", effect: "Their links work again." })
+
+/** @param {Image} image */
+export const mayTryAgain = (image) => mayChange([image], { question: `Process “${image.filename}” again?`, answer: "Try again" })
 
 /** Returns the id of the account that the admin chooses, or "". */
 export async function askForAccount() {
@@ -45,8 +75,8 @@ export async function askForAccount() {
     })
   const showOffers = async () => {
     const text = typed()
-    const people = text ? await findPeople(text, new AbortController().signal) : []
-    if (text === typed()) offers.replaceChildren(...people.slice(0, ACCOUNTS_NAMED).map(({ id }) => offer(id)))
+    const ids = text ? (await interpretLabel(text)).similar : []
+    if (text === typed()) offers.replaceChildren(...ids.slice(0, ACCOUNTS_NAMED).map(offer))
   }
   input.value = ""
   input.oninput = settled(() => showOffers().catch(sayError))
@@ -55,11 +85,14 @@ export async function askForAccount() {
 }
 
 /**
- * A text is an id, unless exactly one person has it as a name.
+ * The id of an account that has pictures comes first, so nobody can hide that account by taking its id as a name.
  * @param {string} text
  */
 async function accountMeant(text) {
-  const people = await findPeople(text, new AbortController().signal)
-  const named = people.filter(({ name }) => name.toLowerCase() === text.toLowerCase())
-  return named.length === 1 ? named[0].id : text
+  const { exact } = await interpretLabel(text)
+  if (!exact.length) return text
+  const { images } = /** @type {{ images: number }} */ (await service.read("api/v1/usage", { query: { owner: text } }))
+  if (images) return text
+  if (exact.length > 1) throw new Error(`Several accounts are called “${text}”. Pick one of those that the dialog offers.`)
+  return exact[0]
 }

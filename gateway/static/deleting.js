@@ -1,11 +1,12 @@
 // Deletes pictures in the trash for good. It asks first.
 
+import { mayChange } from "./accounts.js"
 import { IMAGES, patient, service, sleep } from "./api.js"
 import { each } from "./bulk.js"
-import { confirmed, say, sayError } from "./dom.js"
+import { say, sayError } from "./dom.js"
+import { chosenAccount } from "./folders.js"
 import { forget, update } from "./list.js"
 import { notify } from "./notice.js"
-import { user } from "./session.js"
 import { focusTiles, keepPlace } from "./tiles.js"
 import { rememberFinalDeletion } from "./undo.js"
 import { whatStays } from "./versions.js"
@@ -29,8 +30,10 @@ export async function emptyTrash() {
   isEmptying = true
   try {
     const images = []
-    for await (const image of patient.images({ trashed: true })) images.push(image)
-    if (images.length) await askAndDelete(images, `Empty the whole trash, and delete ${named(images)} for good?`, "Empty trash")
+    const owner = chosenAccount()
+    for await (const image of patient.images({ trashed: true, ...(owner && { owner }) })) images.push(image)
+    const trash = owner ? "this account's trash" : "the whole trash"
+    if (images.length) await askAndDelete(images, `Empty ${trash}, and delete ${named(images)} for good?`, "Empty trash")
     else say("The trash is empty.")
   } catch (error) {
     sayError(error)
@@ -44,10 +47,7 @@ export async function emptyTrash() {
  * @param {string} action
  */
 async function askAndDelete(images, question, action) {
-  // An admin's trash has everybody's pictures.
-  const foreign = images.filter(({ owner }) => owner !== user().id).length
-  const whose = foreign ? ` This includes ${plural(foreign, "picture")} of other accounts.` : ""
-  if (!(await confirmed(`${question} This can't be undone.${whose}${whatStays(images)}`, action))) return
+  if (!(await mayChange(images, { question, answer: action, warning: `This can't be undone.${whatStays(images)}` }))) return
   const spared = new Set()
   keepPlace(images)
   const handled = await each(images, "Deleting", "deleted", async (image) => (await deleteIfTrashed(image)) || spared.add(image))

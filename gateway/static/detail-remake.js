@@ -1,13 +1,15 @@
 // Making a size of the opened picture again. Its old picture stays until the new one is stored.
 
+import { mayChange } from "./accounts.js"
 import { service } from "./api.js"
 import { refresh, storedImage } from "./detail-state.js"
-import { confirmed, icon, make, say, settled } from "./dom.js"
+import { icon, make, say, settled } from "./dom.js"
 import { user } from "./session.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
 
 const POLL_MILLISECONDS = 2000
+const FACES_ANEW = "Faces are searched anew, and one that is hidden now may be missed. Check the new picture."
 
 // The remakes that this page waits for, as `id/name`.
 const awaited = new Set()
@@ -19,9 +21,10 @@ const pollSoon = settled(() => storedImage() && refresh(storedImage().id).catch(
  * @param {Image} image
  * @param {string} name
  */
-async function remake({ id, filename, renditions }, name) {
-  const question = `Make “${name}” again? Faces are searched anew, and one that is hidden now may be missed. Check the new picture.`
-  if (renditions[name].hides.includes("faces") && !(await confirmed(question, "Make again"))) return
+async function remake(image, name) {
+  const { id, filename, renditions } = image
+  const warning = renditions[name].hides.includes("faces") ? FACES_ANEW : ""
+  if (!(await mayChange([image], { question: `Make “${name}” again?`, answer: "Make again", warning }))) return
   awaited.add(`${id}/${name}`)
   showRemakes()
   const outcome = await service.remake(id, name).then(

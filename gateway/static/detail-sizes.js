@@ -1,10 +1,11 @@
 // The sizes that were made from the opened picture: their list, and the comparison with the original.
 
 import "./detail-add-size.js"
+import { mayChange } from "./accounts.js"
 import { askedAs, service, shownResult } from "./api.js"
 import { isDamaged, loaded, originalOf, whileOpened } from "./detail-picture.js"
 import { remakeButton, showRemakes } from "./detail-remake.js"
-import { image, onShow, refresh } from "./detail-state.js"
+import { image, mayChangeOpened, onShow, refresh } from "./detail-state.js"
 import { button, find, icon, make, say, sayError } from "./dom.js"
 import { user } from "./session.js"
 import { isSameShape } from "./shapes.js"
@@ -47,6 +48,7 @@ onShow((_, isNew) => {
 
 async function ask(name, processing) {
   const { id } = image
+  if (!(await mayChangeOpened())) return
   await service.addRendition(id, name, (await askedAs(processing)) ?? processing)
   await refresh(id)
   if (image?.id !== id) return
@@ -55,7 +57,9 @@ async function ask(name, processing) {
 }
 
 async function remove(name) {
-  const { id } = image
+  const { id, filename } = image
+  const words = { question: `Delete the size “${name}” of “${filename}”?`, answer: "Delete the size", effect: "Its links stop working, and this can't be undone." }
+  if (!(await mayChange([image], words))) return
   await service.deleteRendition(id, name)
   rememberFinalDeletion()
   await refresh(id)

@@ -13,6 +13,8 @@ const ASKED_ONCE = "You are asked only once while it is open."
 
 // By id: `{filename, alt, focus, tag}`, of which any may be missing.
 const drafts = new Map()
+// By id, the picture that a draft belongs to.
+const drafted = new Map()
 const problems = new Map()
 // By id, a promise of whether the picture may be changed. A yes lasts until the picture is opened anew.
 const consents = new Map()
@@ -84,11 +86,13 @@ export async function recheckOpened() {
 
 export function edit(fields) {
   drafts.set(stored.id, { ...drafts.get(stored.id), ...fields })
+  drafted.set(stored.id, stored)
   show(stored)
 }
 
 export function discard(id) {
   drafts.delete(id)
+  drafted.delete(id)
   problems.delete(id)
   if (stored?.id === id) show(stored)
 }
@@ -107,17 +111,21 @@ function changed(found) {
 
 export const removeTag = (of, tag) =>
   inTurn(async () => {
+    if (!(await mayEdit(of))) return
     changed(await retag(of, [tag], false))
     show(stored)
   })
 
 // Saves these fields of the picture's draft, by default all. It never throws: `problemOf` says what went wrong.
+// If an admin decides not to change another account's picture, its whole draft is discarded.
 export const save = (id, names = ["filename", "alt", "focus", "tag"]) =>
   inTurn(async () => {
     if (!drafts.has(id)) return
+    const wanted = names.filter((each) => each in drafts.get(id))
+    if (wanted.length && !(await mayEdit(drafted.get(id)))) return discard(id)
     let problem
     // One at a time, because a name that is refused must not hold up the alt text.
-    for (const name of names.filter((each) => each in drafts.get(id))) await saveField(id, name).catch((error) => (problem = error))
+    for (const name of wanted) await saveField(id, name).catch((error) => (problem = error))
     if (problem?.status === 404 || !Object.keys(drafts.get(id) ?? {}).length) return discard(id)
     if (problem) problems.set(id, problem.message)
     if (stored?.id === id) show(stored)

@@ -1,7 +1,7 @@
 // When the opened picture is public. Both times are shown and typed in the browser's time zone.
 
 import { service } from "./api.js"
-import { onShow, refresh, show, storedImage } from "./detail-state.js"
+import { mayChangeOpened, onShow, refresh, show, storedImage } from "./detail-state.js"
 import { find } from "./dom.js"
 import { recount } from "./filter.js"
 import { user } from "./session.js"
@@ -41,6 +41,7 @@ function showProblem(problem) {
 /** @param {import("./client/index.js").Changes} changes */
 async function saveWindow(changes) {
   const { id } = storedImage()
+  if (!(await mayChangeOpened())) return
   try {
     await service.update(id, changes)
     if (storedImage()?.id === id) {

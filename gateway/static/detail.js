@@ -5,8 +5,10 @@ import "./detail-embedded.js"
 import "./detail-focus.js"
 import "./detail-labels.js"
 import "./detail-sizes.js"
+import "./detail-versions.js"
 import "./detail-window.js"
 import "./playground.js"
+import { mayTryAgain } from "./accounts.js"
 import { activityAddress, addressOf, addressed as address, noteKey } from "./address.js"
 import { IMAGES, service } from "./api.js"
 import { dropPicture, isDamaged } from "./detail-picture.js"
@@ -161,7 +163,9 @@ function showState() {
   box.replaceChildren(...[text && make("p", {}, text), retry, restoreButton(image), refreshButton(image)].filter(Boolean))
 }
 
-async function tryAgain({ id, delay }) {
+async function tryAgain(opened) {
+  if (!(await mayTryAgain(opened))) return
+  const { id, delay } = opened
   const retried = await service.retry(id)
   if (delay) say(afterRetry(retried))
   await refresh(id)

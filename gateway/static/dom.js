@@ -43,13 +43,20 @@ export async function copy(text, what, warning = "") {
   }
 }
 
-// Asks before something can't be undone.
-export async function confirmed(question, action, refusal = "Cancel") {
-  const dialog = find("question")
-  dialog.querySelector("p").textContent = question
-  dialog.querySelector("[value=yes]").textContent = action
-  dialog.querySelector("[value=no]").textContent = refusal
-  return (await answerOf(dialog)) === "yes"
+let lastQuestion = Promise.resolve()
+
+// Asks before something can't be undone. Questions share a dialog, so each waits for its turn, and no answer counts for two.
+export function confirmed(question, action, refusal = "Cancel") {
+  const ask = async () => {
+    const dialog = find("question")
+    dialog.querySelector("p").textContent = question
+    dialog.querySelector("[value=yes]").textContent = action
+    dialog.querySelector("[value=no]").textContent = refusal
+    return (await answerOf(dialog)) === "yes"
+  }
+  const answer = lastQuestion.then(ask, ask)
+  lastQuestion = answer
+  return answer
 }
 
 // Calls the function once nothing has happened for a moment, as when somebody stops typing.

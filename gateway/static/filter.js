@@ -4,13 +4,12 @@ import { askForAccount } from "./accounts.js"
 import { addressChoices, addressedChoices } from "./address.js"
 import { IMAGES, service } from "./api.js"
 import { button, find, icon, make, refill, say, sayError, settled } from "./dom.js"
-import { goTo, isInTrash, openFolder, watchFolders } from "./folders.js"
+import { chooseAccount, chosenAccount, goTo, isInTrash, openFolder, watchFolders } from "./folders.js"
 import { labelOf, learnNames } from "./names.js"
 import { throttled } from "./pacing.js"
 import { LONGEST_SEARCH, MAX_WORDS, comparedTag, foldersOf, hasWords, meanings, queryOf } from "./search.js"
 import { user } from "./session.js"
 import { ANY_TIME, askForPeriod, isLimited, periodInWords } from "./taken.js"
-import { hasEarlierVersions } from "./versions.js"
 
 const TAGS_AT_ONCE = 50
 const FOLDERS_OFFERED = 6
@@ -18,10 +17,9 @@ const FOLDERS_OFFERED = 6
 const chosen = new Set()
 // "failed", "earlier", "public", "not-public" or "".
 let only = ""
-// The one account whose pictures an admin lists, or "".
-let owner = ""
 let taken = ANY_TIME
 let hasDates = false
+let hasVersions = false
 let counts = new Map()
 let countedOwner = ""
 let failed = ""
@@ -37,18 +35,21 @@ const searched = () => find("search").value.replace(/\p{Cc}/gu, " ").trim().norm
 export function filter() {
   const folder = openFolder()
   const meant = meanings(searched())
-  return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], owner, taken, meant, order: find("order").value }
+  return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], owner: chosenAccount(), taken, meant, order: find("order").value }
 }
 
-export const isFiltered = () => Boolean(searched() || only || owner || chosen.size || isLimited(taken))
+// Whether the list may lack pictures of the open folder. The chosen account doesn't count, because the folder is that account's.
+export const isFiltered = () => Boolean(searched() || only || chosen.size || isLimited(taken))
 
 // Searches for what was just typed, without waiting for a pause.
 export const searchNow = onTyping.flush
 
+// The account stays, unless the choices name one or none.
 function choose(choices) {
   find("search").value = choices.text ?? ""
   only = choices.only ?? ""
-  owner = (user().isAdmin && choices.owner) || ""
+  const owner = user().isAdmin ? (choices.owner ?? chosenAccount()) : ""
+  chooseAccount(owner)
   taken = choices.taken ?? ANY_TIME
   chosen.clear()
   for (const tag of choices.tags ?? []) chosen.add(tag)
@@ -69,6 +70,7 @@ function sayIfCut() {
 
 export function watchFilter(changed) {
   onChange = () => {
+    const owner = chosenAccount()
     addressChoices({ text: searched(), tags: [...chosen], only, owner, taken })
     if (owner !== countedOwner) recount()
     sayIfCut()
@@ -112,7 +114,7 @@ function showAs(view) {
 }
 
 export const recount = throttled(async () => {
-  const account = owner
+  const account = chosenAccount()
   const found = new Map()
   // The service counts "İzmir" and "izmir" apart, but lists them together.
   const spellings = new Map()
@@ -130,6 +132,7 @@ export const recount = throttled(async () => {
   }
   ;[failed, notPublic] = await Promise.all([roughCount({ status: "failed" }), roughCount({ public: false, earlier: false })])
   hasDates ||= Boolean(await roughCount({ order: "taken", taken_from: "0001-01-01", limit: 1 }))
+  hasVersions = Boolean(await roughCount({ only_earlier: true, limit: 1 }))
   counts = found
   countedOwner = account
   showTags()
@@ -143,7 +146,7 @@ export function showTags() {
   }
   const tags = [...new Set([...counts.keys(), ...chosen])]
   // With another filter, a click shows fewer pictures than the service has counted.
-  const countOf = (tag) => (!searched() && !only && !isLimited(taken) && owner === countedOwner && [...chosen].every((each) => each === tag) && counts.get(tag)) || ""
+  const countOf = (tag) => (!searched() && !only && !isLimited(taken) && chosenAccount() === countedOwner && [...chosen].every((each) => each === tag) && counts.get(tag)) || ""
   // While every picture is public, these two filters would tell nothing.
   const offersPublic = notPublic || only === "public" || only === "not-public"
   const chips = [
@@ -152,8 +155,7 @@ export function showTags() {
     (failed || only === "failed") && chip("warning", "Failed", failed, only === "failed", toggle("failed")),
     offersPublic && chip("link", "Public", "", only === "public", toggle("public")),
     offersPublic && chip("clock", "Not public", notPublic, only === "not-public", toggle("not-public")),
-    // They have no key, so they are in no folder.
-    hasEarlierVersions() && !openFolder() && chip("earlier", "Earlier versions", "", only === "earlier", toggle("earlier")),
+    (hasVersions || only === "earlier") && chip("earlier", "Earlier versions", "", only === "earlier", toggle("earlier")),
     ...tags.map((tag) => chip("tag", tag, countOf(tag), chosen.has(tag), () => chosen.delete(tag) || chosen.add(tag))),
     hasMore && button("More tags …", showMore, { "data-name": "More" }),
   ]
@@ -162,12 +164,14 @@ export function showTags() {
 }
 
 function accountChip() {
-  if (owner) return chip("pictures", labelOf(owner), "", true, () => (owner = ""))
+  const owner = chosenAccount()
   const ask = async () => {
-    owner = (await askForAccount().catch(sayError)) ?? ""
-    if (owner) onChange()
+    chooseAccount((await askForAccount().catch(sayError)) ?? "")
+    if (chosenAccount()) onChange()
   }
-  return button("One account …", ask, { "data-name": "One account" })
+  const element = owner ? chip("pictures", labelOf(owner), "", true, () => chooseAccount("")) : button("One account …", ask, { "data-name": "One account" })
+  element.id = "account-chip"
+  return element
 }
 
 function periodChip() {

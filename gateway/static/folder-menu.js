@@ -1,11 +1,13 @@
 // The open folder's menu: rename or move it, download it, or put it into the trash, each with all that is below it.
 
+import { mayChange, mayTrash } from "./accounts.js"
 import { patient } from "./api.js"
 import { withoutUploads } from "./batch.js"
-import { answerOf, confirmed, find, make, say, sayError } from "./dom.js"
+import { answerOf, find, make, say, sayError } from "./dom.js"
 import { downloadFolder, downloadImages } from "./download.js"
+import { isFiltered } from "./filter.js"
 import { askForFolder } from "./folder-picker.js"
-import { folderOf, forgetFolder, goTo, nameOf, openFolder, rememberFolder } from "./folders.js"
+import { chosenAccount, folderOf, forgetFolder, goTo, nameOf, openFolder, rememberFolder } from "./folders.js"
 import { isBusy, moveAll } from "./move-task.js"
 import { labelOf, learnNames } from "./names.js"
 import { user } from "./session.js"
@@ -13,6 +15,8 @@ import { moveToTrash } from "./trash.js"
 import { plural } from "./words.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
+
+const NOT_ONLY_FOUND = "That is the whole folder with its subfolders, and not only what the search or the filter shows."
 
 export function watchFolderMenu() {
   const [opener, menu] = ["open-folder-menu", "folder-menu"].map((id) => /** @type {HTMLElement} */ (find(id)))
@@ -41,7 +45,8 @@ export function watchFolderMenu() {
 }
 
 /**
- * An admin sees the folders of all owners that have this name as one, and picks an owner. Returns null if they cancel.
+ * An admin who has chosen no account sees the folders of all owners that have this name as one, and picks an owner.
+ * Returns null if they cancel.
  * @param {string} folder
  * @returns {Promise<Image[] | null>}
  */
@@ -49,7 +54,8 @@ async function picturesIn(folder) {
   /** @type {Map<string, Image[]>} */
   const byOwner = new Map()
   let count = 0
-  for await (const image of patient.images({ keyPrefix: folder })) {
+  const account = chosenAccount()
+  for await (const image of patient.images({ keyPrefix: folder, ...(account && { owner: account }) })) {
     if (!byOwner.has(image.owner)) byOwner.set(image.owner, [])
     byOwner.get(image.owner)?.push(image)
     count += 1
@@ -66,9 +72,6 @@ async function picturesIn(folder) {
   return ((await answerOf(find("owner-dialog"))) && byOwner.get(select.value)) || null
 }
 
-/** @param {Image[]} images */
-const ownerNote = ([first]) => (first && user().isAdmin && first.owner !== user().id ? ` The owner is ${labelOf(first.owner)}.` : "")
-
 /**
  * Follows a folder to its new place, unless the user has gone elsewhere meanwhile.
  * @param {string} from
@@ -83,8 +86,8 @@ function follow(from, to) {
 async function rename(folder) {
   const images = await picturesIn(folder)
   if (!images) return
-  const owner = user().isAdmin ? (images[0]?.owner ?? user().id) : undefined
-  const note = `It has ${plural(images.length, "picture")}, with those in its subfolders.${ownerNote(images)}`
+  const owner = user().isAdmin ? (images[0]?.owner ?? (chosenAccount() || user().id)) : undefined
+  const note = `It has ${plural(images.length, "picture")}, with those in its subfolders.`
   const target = await askForFolder({ title: `Rename or move “${nameOf(folder)}”`, start: folder, moved: folder, note, owner })
   if (target === null) return
   if (!images.length) {
@@ -93,10 +96,20 @@ async function rename(folder) {
     return
   }
   const isTaken = !target || !(await patient.images({ keyPrefix: target, ...(owner && { owner }) }).next()).done
-  const question = `“${nameOf(target)}” exists already. Merge “${nameOf(folder)}” into it? Where a name is taken, both pictures are kept.`
-  if (isTaken && !(await confirmed(question, "Merge"))) return
+  const moving = { question: `Move “${nameOf(folder)}” to “${nameOf(target)}”?`, answer: "Move" }
+  const merging = {
+    question: `“${nameOf(target)}” exists already. Merge “${nameOf(folder)}” into it?`,
+    answer: "Merge",
+    warning: "Where a name is taken, both pictures are kept.",
+  }
+  if (!(await mayChange(images, isTaken ? merging : moving))) return
   const moves = images.map((image) => ({ image, key: target + image.key?.slice(folder.length), filename: image.filename }))
-  await moveAll(moves, { where: `to ${nameOf(target)}`, onMoved: () => follow(folder, target), onUndone: () => follow(target, folder) })
+  await moveAll(moves, {
+    where: `to ${nameOf(target)}`,
+    renamed: { from: folder, to: target },
+    onMoved: () => follow(folder, target),
+    onUndone: () => follow(target, folder),
+  })
 }
 
 /** @param {string} folder */
@@ -108,8 +121,12 @@ async function download(folder) {
 
 /** @param {string} folder */
 async function remove(folder) {
+  const warning = isFiltered() ? NOT_ONLY_FOUND : ""
   const images = await picturesIn(folder)
   if (!images) return
+  // A source's copies are taken down, which always asks.
+  const uploads = images.filter(({ is_copy }) => !is_copy)
+  if (warning && !(await mayTrash(uploads, warning))) return
   if (images.length && !(await moveToTrash(images))) return
   follow(folder, folderOf(folder.slice(0, -1)))
 }

@@ -2,7 +2,7 @@
 
 import { service } from "./api.js"
 import { answerOf, find, icon, make, refill } from "./dom.js"
-import { folderOf, nameOf, subfolders, typedFolder } from "./folders.js"
+import { chosenAccount, folderOf, nameOf, subfolders, typedFolder } from "./folders.js"
 
 const MAX_LISTED = 200
 
@@ -12,7 +12,7 @@ const MAX_LISTED = 200
  * @property {string} start The folder that the field has at first.
  * @property {string} note
  * @property {string} [moved] The folder that is to be renamed or moved, if it isn't pictures that move.
- * @property {string} [owner] Whose folders are listed. By default, all that the user sees.
+ * @property {string} [owner] Whose folders are listed. By default, those of the tree.
  */
 
 const dialog = /** @type {HTMLDialogElement} */ (find("move-dialog"))
@@ -106,8 +106,8 @@ function levelOf(folder) {
 
 /** @param {string} folder */
 async function readLevel(folder) {
-  const { owner } = question
-  const found = new Set(owner ? [] : subfolders(folder).filter((each) => folderOf(each.slice(0, -1)) === folder))
+  const { owner = chosenAccount() } = question
+  const found = new Set(owner !== chosenAccount() ? [] : subfolders(folder).filter((each) => folderOf(each.slice(0, -1)) === folder))
   for await (const { key_prefix } of service.folders({ ...(folder && { keyPrefix: folder }), ...(owner && { owner }) })) {
     if (found.add(key_prefix).size >= MAX_LISTED) break
   }

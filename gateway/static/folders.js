@@ -16,6 +16,8 @@ const made = new Set(JSON.parse(sessionStorage.getItem("folders")))
 const byName = new Intl.Collator(undefined, { numeric: true }).compare
 let open = ""
 let isTrashOpen = false
+// The one account whose folders and pictures an admin sees, or "". It stays from folder to folder, and in the trash.
+let account = ""
 let onOpen
 
 const isTrashAddressed = () => new URLSearchParams(location.search).get("view") === "trash"
@@ -28,6 +30,16 @@ function addressed() {
 
 export const openFolder = () => open
 
+export const chosenAccount = () => account
+
+export function chooseAccount(id) {
+  if (id === account) return
+  account = id
+  levels.clear()
+  show()
+  read().catch(sayError)
+}
+
 // The trash is a place beside the folders, and has none of its own.
 export const isInTrash = () => isTrashOpen
 
@@ -38,7 +50,13 @@ export const nameOf = (folder) => (folder ? folder.slice(0, -1).split("/").at(-1
 // "a/b/" gives "", "a/" and "a/b/".
 const pathTo = (folder) => ["", ...[...folder.matchAll(/\//g)].map(({ index }) => folder.slice(0, index + 1))]
 
-const addressOf = (folder) => location.pathname + (folder && `?folder=${encodeURIComponent(folder.toWellFormed()).replaceAll("%2F", "/")}`)
+function addressWith(name, value) {
+  const pairs = Object.entries({ [name]: value, owner: account }).filter(([, text]) => text)
+  const query = pairs.map(([key, text]) => `${key}=${encodeURIComponent(text.toWellFormed()).replaceAll("%2F", "/")}`).join("&")
+  return location.pathname + (query && `?${query}`)
+}
+
+const addressOf = (folder) => addressWith("folder", folder)
 
 export function subfolders(folder) {
   const below = [open, ...made].filter((each) => each.startsWith(folder)).flatMap((each) => pathTo(each)[pathTo(folder).length] ?? [])
@@ -128,18 +146,20 @@ export const rereadFolders = throttled(read)
 
 async function readLevel(folder) {
   const level = { found: [], hasMore: false }
-  for await (const { key_prefix } of service.folders(folder ? { keyPrefix: folder } : {})) {
+  const owner = account
+  for await (const { key_prefix } of service.folders({ ...(folder && { keyPrefix: folder }), ...(owner && { owner }) })) {
     level.hasMore = level.found.length === (wanted.get(folder) ?? AT_ONCE)
     if (level.hasMore) break
     level.found.push(key_prefix)
   }
-  levels.set(folder, level)
+  if (owner === account) levels.set(folder, level)
 }
 
 function show() {
   document.title = open ? `${nameOf(open)} · Image processor` : "Image processor"
   find("search").placeholder = open ? `Search in ${nameOf(open)}` : "Search names, tags, folders"
   find("drop-here").textContent = open ? `Drop to add to ${nameOf(open)}` : "Drop to add"
+  find("open-trash").href = addressWith("view", "trash")
   find("open-trash").ariaCurrent = isTrashOpen ? "page" : null
   const trash = isTrashOpen ? [make("a", { ariaCurrent: "page" }, "Trash")] : []
   if (isTrashOpen) [document.title, find("search").placeholder] = ["Trash · Image processor", "Search in the trash"]

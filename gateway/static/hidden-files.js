@@ -1,7 +1,9 @@
 // The files that an account refuses, after `hide` or a takedown. Each can be lifted.
 
+import { mayChange } from "./accounts.js"
 import { service } from "./api.js"
-import { button, confirmed, find, make } from "./dom.js"
+import { button, find, make } from "./dom.js"
+import { chosenAccount } from "./folders.js"
 import { nameTag } from "./names.js"
 import { user } from "./session.js"
 import { when } from "./words.js"
@@ -43,7 +45,7 @@ async function readPage() {
   const { signal } = reading
   problem.textContent = ""
   try {
-    const query = { limit: PAGE, cursor, owner: user().isAdmin ? "*" : null }
+    const query = { limit: PAGE, cursor, owner: user().isAdmin ? chosenAccount() || "*" : null }
     const page = /** @type {{ items: HiddenFile[], next_cursor: string | null }} */ (await service.read("api/v1/hidden-files", { query, signal }))
     const lines = page.items.map(line)
     list.append(...lines)
@@ -84,8 +86,9 @@ function line(file) {
  * @param {HTMLElement} item
  */
 async function lift(file, item) {
-  const question = `Allow the file of “${nameOf(file)}” again? It can then be uploaded or restored, and a source that has it shows it again.`
-  if (!(await confirmed(question, "Lift"))) return
+  const question = `Allow the file of “${nameOf(file)}” again?`
+  const warning = "It can then be uploaded or restored, and a source that has it shows it again."
+  if (!(await mayChange([file], { question, answer: "Lift", warning }))) return
   problem.textContent = status.textContent = ""
   try {
     await service.allowFile(file.image_id)

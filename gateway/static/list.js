@@ -1,5 +1,6 @@
 // The list of pictures: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
+import { mayTryAgain } from "./accounts.js"
 import { patient, service, sleep } from "./api.js"
 import { find, make, sayError } from "./dom.js"
 import { filter, isFiltered, offerFolders, recount, showTags } from "./filter.js"
@@ -344,6 +345,7 @@ function insert(image) {
 }
 
 async function retry({ image }) {
+  if (!(await mayTryAgain(image))) return
   try {
     update(await service.retry(image))
   } catch (error) {

@@ -1,12 +1,12 @@
 // Moves pictures into a folder, by "Move to" or by dragging them onto it.
 
+import { mayChange } from "./accounts.js"
 import { pathOf } from "./api.js"
 import { find, make, say } from "./dom.js"
 import { askForFolder } from "./folder-picker.js"
 import { folderOf, nameOf, openFolder } from "./folders.js"
 import { imageOf } from "./list.js"
 import { isBusy, lastPartOf, moveAll } from "./move-task.js"
-import { labelOf } from "./names.js"
 import { user } from "./session.js"
 import { chosen } from "./tiles.js"
 import { plural } from "./words.js"
@@ -25,10 +25,9 @@ const namesOf = (images) => (images.length === 1 ? `“${images[0].filename}”`
 export async function askToMove(images, start = openFolder()) {
   if (!images.length || isBusy()) return
   const owners = [...new Set(images.map(({ owner }) => owner))]
-  const isOthers = user().isAdmin && owners.some((owner) => owner !== user().id)
-  const whose = owners.length > 1 ? `They have ${owners.length} owners, and each picture stays with its own.` : `The owner is ${labelOf(owners[0])}.`
-  const owner = isOthers && owners.length === 1 ? owners[0] : undefined
-  const folder = await askForFolder({ title: `Move ${namesOf(images)}`, start, note: isOthers ? whose : "", owner })
+  const owner = owners.length === 1 && owners[0] !== user().id ? owners[0] : undefined
+  const note = owners.length > 1 ? "Each picture stays in its own account." : ""
+  const folder = await askForFolder({ title: `Move ${namesOf(images)}`, start, note, owner })
   if (folder !== null) await moveTo(images, folder)
 }
 
@@ -40,19 +39,20 @@ async function moveTo(images, folder) {
   const moves = images
     .filter(({ key }) => !key || folderOf(key) !== folder)
     .map((image) => ({ image, key: folder + lastPartOf(image), filename: image.filename }))
-  if (moves.length) await moveAll(moves, { where: `to ${nameOf(folder)}` })
-  else say(`${namesOf(images)} ${images.length === 1 ? "is" : "are"} in ${nameOf(folder)} already.`)
+  if (!moves.length) return say(`${namesOf(images)} ${images.length === 1 ? "is" : "are"} in ${nameOf(folder)} already.`)
+  const moving = moves.map(({ image }) => image)
+  const words = { question: `Move ${namesOf(moving)} to ${nameOf(folder)}?`, answer: "Move", effect: "Paths change." }
+  if (await mayChange(moving, words)) await moveAll(moves, { where: `to ${nameOf(folder)}` })
 }
 
 /**
- * A slip of the mouse must not break a path that a site may use, or move somebody else's pictures. Then the dialog comes first.
+ * A slip of the mouse must not break a path that a site may use. Then the dialog comes first.
  * @param {Image[]} images
  * @param {string} folder
  */
 async function drop(images, folder) {
   const paths = await Promise.all(images.map((image) => pathOf(image).catch(() => true)))
-  const mustAsk = paths.some(Boolean) || images.some(({ owner }) => owner !== user().id)
-  await (mustAsk ? askToMove(images, folder) : moveTo(images, folder))
+  await (paths.some(Boolean) ? askToMove(images, folder) : moveTo(images, folder))
 }
 
 /** @type {Image[]} */

@@ -6,6 +6,7 @@ import { make } from "./dom.js"
 /** @typedef {{ id: string, name: string }} Person */
 
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
+const NAME_IN_LABEL = /^(.+) \(.+\)$/
 const SHORT_ID_LENGTH = 8
 const MAX_NAME_LENGTH = 100
 const MAX_IDS = 100
@@ -81,6 +82,23 @@ export async function findPeople(text, signal) {
   const people = [...text].length > MAX_NAME_LENGTH ? [] : await readPeople({ q: text }, signal)
   for (const { id, name } of people) noteName(id, name)
   return people
+}
+
+/**
+ * Returns the ids of the people that a text may mean.
+ * `exact`: it is their name, their short id or their label. `similar` also has those whose name only begins so.
+ * @param {string} text
+ */
+export async function interpretLabel(text) {
+  const { signal } = new AbortController()
+  const name = NAME_IN_LABEL.exec(text)?.[1]
+  const [beginning, named] = await Promise.all([findPeople(text, signal), name ? findPeople(name, signal) : []])
+  const isExact = (/** @type {Person} */ { id, name }) => {
+    const spellings = [name, id.slice(0, SHORT_ID_LENGTH), labelOf(id), fullLabelOf(id)]
+    return spellings.some((each) => each.toLowerCase() === text.toLowerCase())
+  }
+  const exact = new Set([...beginning, ...named].filter(isExact).map(({ id }) => id))
+  return { exact: [...exact], similar: [...new Set([...exact, ...beginning.map(({ id }) => id)])] }
 }
 
 /**

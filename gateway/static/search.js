@@ -52,7 +52,8 @@ export const matchesFile = ({ name, folder }, state, { only, tags, taken, meant:
 export function matches(image, { folder, only, tags, owner, taken, meant }) {
   if (!wasTakenIn(image, taken)) return false
   const has = (tag) => image.tags?.some((each) => isSameTag(each, tag))
-  const isBelow = (prefix) => !prefix || image.key?.startsWith(prefix)
+  const key = only === "earlier" ? image.former_key : image.key
+  const isBelow = (prefix) => !prefix || key?.startsWith(prefix)
   // Whoever pastes an old link wants to see its picture.
   const isCurrent = (!isEarlier(image) && !isReplacing(image)) || meant.some(({ id }) => id === image.id)
   const isWanted = { failed: image.status === "failed", earlier: isEarlier(image), trash: true }[only] ?? isCurrent

@@ -1,5 +1,6 @@
 // Selects pictures, also those that aren't loaded, and tags, copies, deletes or restores them together.
 
+import { mayChange, mayRestore } from "./accounts.js"
 import { activityAddress } from "./address.js"
 import { linkOf, patient } from "./api.js"
 import { each, isWorking } from "./bulk.js"
@@ -34,12 +35,16 @@ export async function remove(images) {
   return moveToTrash(images)
 }
 
+async function askAndRestore(images) {
+  if (await mayRestore(images)) await restore(images)
+}
+
 export const deleteSelected = onSelected(remove)
 
 export function watchSelection() {
-  Object.assign(does, { remove, restore })
+  Object.assign(does, { remove, restore: askAndRestore })
   find("empty-trash").onclick = emptyTrash
-  find("restore-selected").onclick = onSelected(restore)
+  find("restore-selected").onclick = onSelected(askAndRestore)
   find("activity-selected").onclick = onSelected(([{ id }]) => location.assign(activityAddress({ target: id })))
   find("move-selected").onclick = onSelected(askToMove)
   find("purge-selected").onclick = deleteSelected
@@ -142,6 +147,10 @@ async function tagAll(images) {
   const [tag, isAdded] = [input.value, answer === "add"]
   // An application may have set a tag with a comma.
   const named = !isAdded && images.some(({ tags }) => tags.includes(tag)) ? [tag] : typedTags(tag)
+  const tags = named.map((each) => `“${each}”`).join(", ")
+  const pictures = plural(images.length, "picture")
+  const words = isAdded ? { question: `Add ${tags} to ${pictures}?`, answer: "Add" } : { question: `Remove ${tags} from ${pictures}?`, answer: "Remove" }
+  if (!(await mayChange(images, words))) return
   await changeAll(images, isAdded ? "Tagging" : "Untagging", isAdded ? "tagged" : "untagged", async (image) => {
     const changed = await retag(image, named, isAdded)
     if (chosen.has(image.id)) chosen.set(image.id, changed)

@@ -1,5 +1,6 @@
 // Takes pictures down: one question before, and afterwards what has ended and what remains.
 
+import { whoseAre } from "./accounts.js"
 import { patient } from "./api.js"
 import { each } from "./bulk.js"
 import { named } from "./deleting.js"
@@ -58,10 +59,9 @@ export async function takeDown(images, onAgreed) {
 
 /** @param {Image[]} images */
 async function isAgreed(images) {
-  const foreign = images.filter(({ owner }) => owner !== user().id).length
   const notes = [
     images.some(({ is_copy }) => is_copy) && "A source's copy can't just be deleted, because it would be fetched again. The file at the origin stays.",
-    foreign && `This includes ${plural(foreign, "picture")} of other accounts.`,
+    await whoseAre(images),
     user().isAdmin && "An admin's takedown binds the sources of all accounts, and only an admin can lift it.",
   ]
   part("takedown-title").textContent = `Take ${named(images)} down?`

@@ -8,8 +8,6 @@ export function note({ id, former_key, replaces, status }) {
   if (replaces && status === "completed") replaced.add(replaces)
 }
 
-export const hasEarlierVersions = () => replaced.size > 0
-
 export const isEarlier = ({ id, key, former_key }) => !key && (Boolean(former_key) || replaced.has(id))
 
 export const isReplacing = ({ replaces, status }) => Boolean(replaces) && status !== "completed" && status !== "failed"
