@@ -1,3 +1,5 @@
+// First, so that no module reads the address of the person before.
+import "./tab-history.js"
 import { watchActivity } from "./activity.js"
 import { adminView } from "./address.js"
 import { sleep } from "./api.js"

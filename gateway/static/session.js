@@ -5,6 +5,7 @@
 import { adminView } from "./address.js"
 import { Refused } from "./client/index.js"
 import { jsonOf } from "./client/network.js"
+import { isLeftBehind } from "./tab-history.js"
 
 // The gateway writes these into the page.
 export const settings = JSON.parse(document.querySelector("meta[name=settings]").content)
@@ -34,6 +35,8 @@ let renewing = null
 
 // Returns the API key or a valid access token. `refused`: the service didn't accept the one before.
 export async function token(refused = false) {
+  // The page is about to go. A renewal would store its tokens over those of the next person.
+  if (isLeftBehind()) return new Promise(() => {})
   if (holder && !refused && !renewing && (key || isCurrent())) return key ?? tokens.access
   renewing ??= renew().finally(() => (renewing = null))
   return renewing
