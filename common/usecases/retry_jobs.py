@@ -15,10 +15,13 @@ from common.usecases.announce import cache_image
 # Other writers wait for one batch at most.
 BATCH = 100
 MAX_JOBS = 1000
+MAX_COUNTED = 20_000
 
 
-async def retry_page(ports: Ports, selection: JobSelection, before: UUID | None) -> tuple[int, UUID | None]:
-    """Retries up to MAX_JOBS jobs.
+async def retry_page(
+    ports: Ports, selection: JobSelection, before: UUID | None, *, dry_run: bool = False
+) -> tuple[int, UUID | None]:
+    """Retries up to MAX_JOBS jobs, or only counts up to MAX_COUNTED.
 
     Returns their number, and the next call's `before` if more may follow.
 
@@ -32,10 +35,12 @@ async def retry_page(ports: Ports, selection: JobSelection, before: UUID | None)
         raise InvalidParameter(
             "state", "a delayed job hasn't failed, so leave out the code and the time of the failure"
         )
-    ids, last = await ports.catalog.job_ids(selection, before=before, limit=MAX_JOBS)
-    return await end_pauses(ports, ids) if selection.state == "delayed" else len(
-        [_ async for _ in retry_jobs(ports, ids)]
-    ), last
+    ids, last = await ports.catalog.job_ids(selection, before=before, limit=MAX_COUNTED if dry_run else MAX_JOBS)
+    if dry_run:
+        return len(ids), last
+    if selection.state == "delayed":
+        return await end_pauses(ports, ids), last
+    return len([job async for job in retry_jobs(ports, ids)]), last
 
 
 async def end_pauses(ports: Ports, job_ids: Sequence[UUID]) -> int:

@@ -60,7 +60,7 @@ async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: R
 
 
 async def retry_all(
-    ports: Ports, caller: Principal, selection: JobSelection, before: UUID | None
+    ports: Ports, caller: Principal, selection: JobSelection, before: UUID | None, *, dry_run: bool = False
 ) -> tuple[int, UUID | None]:
     """Does what `retry_page` does.
 
@@ -70,7 +70,7 @@ async def retry_all(
         raise Forbidden(
             "Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image."
         )
-    return await retry_page(ports, selection, before)
+    return await retry_page(ports, selection, before, dry_run=dry_run)
 
 
 async def _uncached(ports: Ports, caller: Principal, image_id: UUID) -> Image:

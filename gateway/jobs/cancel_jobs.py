@@ -14,9 +14,7 @@ from common.ports import Ports
 from common.usecases.announce import notify
 from common.usecases.record_action import record_action
 from common.usecases.resume_remakes import resume_remakes
-from common.usecases.retry_jobs import BATCH, MAX_JOBS, update_cache
-
-MAX_COUNTED = 20_000
+from common.usecases.retry_jobs import BATCH, MAX_COUNTED, MAX_JOBS, update_cache
 
 
 def check_may_cancel(caller: Principal) -> None:

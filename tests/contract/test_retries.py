@@ -199,3 +199,28 @@ async def test_a_rendition_whose_watermark_is_gone_does_not_block_the_others(wor
     assert (await retry(world, image)).status_code == 202
     assert await statuses(world, image) == ["queued", "failed"]
     assert (await retry(world, image)).status_code == 422
+
+
+@pytest.mark.parametrize("code", ["time-limit", "cancelled"])
+async def test_a_jobs_id_retries_only_that_job(world, images, code):
+    image = await ended(images, code, code, code)
+    body = {"job_id": str(image.renditions[1].id)}
+
+    for queued in (1, 0):
+        response = await world.http.post(RETRIES, headers=ADMIN, json=body)
+        assert response.json() == {"jobs": queued, "next_cursor": None}
+
+    assert await statuses(world, image) == ["failed", "queued", "failed"]
+
+
+async def test_a_dry_run_only_counts_and_its_cursor_retries_nothing(world, images, monkeypatch):
+    monkeypatch.setattr("common.usecases.retry_jobs.MAX_COUNTED", 2)
+    image = await ended(images, "time-limit", "time-limit", "time-limit")
+
+    first = (await world.http.post(RETRIES, headers=ADMIN, json={"dry_run": True})).json()
+    going_on = {"cursor": first["next_cursor"]}
+    last = (await world.http.post(RETRIES, headers=ADMIN, json=going_on | {"dry_run": True})).json()
+
+    assert (first["jobs"], last) == (2, {"jobs": 1, "next_cursor": None})
+    assert (await world.http.post(RETRIES, headers=ADMIN, json=going_on)).status_code == 422
+    assert await statuses(world, image) == ["failed"] * 3

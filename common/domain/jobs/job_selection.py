@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
+from uuid import UUID
 
 from common.domain.images.rendition import FailureCode
 
@@ -15,8 +16,9 @@ class JobSelection:
     """
 
     state: Literal["failed", "delayed", "cancellable"]
+    job_id: UUID | None = None
     owner: str | None = None
-    code: FailureCode | None = None  # without it, `failed` leaves out cancelled jobs
+    code: FailureCode | None = None  # without it or `job_id`, `failed` leaves out cancelled jobs
     failed_since: datetime | None = None
     failed_until: datetime | None = None  # both include a failure at that very time
     tag: str | None = None

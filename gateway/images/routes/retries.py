@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from uuid import UUID
 
 from fastapi import APIRouter, Request, Response
-from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
+from pydantic import BaseModel, ConfigDict, Field, StrictBool, WithJsonSchema
 
 from common.domain.images.rendition import FailureCode
 from common.domain.jobs.job_selection import JobSelection
@@ -30,15 +30,17 @@ class RetriesRequest(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     state: Literal["failed", "delayed"] = Field("failed", description="`delayed` ends the pauses before retries")
+    job_id: UUID | None = Field(None, description="only the job with this `id`, also if it was cancelled")
     owner: Annotated[str, PRINTABLE] | None = Field(None, description="only this account's jobs")
     code: Code | None = Field(None, description="only jobs that failed with this error; default: any but `cancelled`")
     failed_since: Time | None = Field(None, description="only jobs that failed at this time or later")
     failed_until: Time | None = Field(None, description="only jobs that failed at this time or earlier")
+    dry_run: StrictBool = Field(False, description="only count the jobs")
     cursor: str | None = Field(None, description="the `next_cursor` of the last call; repeat that call's other fields")
 
 
 class RetriesResource(BaseModel):
-    """Says how many `jobs` this call has queued. `next_cursor` is null at the end."""
+    """Says how many `jobs` this call has queued or counted. `next_cursor` is null at the end."""
 
     jobs: int
     next_cursor: str | None
@@ -67,13 +69,20 @@ async def retry_one_image(caller: Caller, gateway: InGateway, image_id: ImageId)
 async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Queue up to 1,000 failed or delayed renditions of all accounts again. Send `cursor` to go on. For admins."""
     body = await json_body(request, RetriesRequest) if has_body(request) else RetriesRequest.model_validate({})
-    query = [body.model_dump_json(exclude={"code", "cursor"})]
+    query = [body.model_dump_json(exclude={"code", "cursor", "job_id", "dry_run"})]
+    if body.dry_run:
+        query.append("dry run")  # a retry that went on from a count's cursor would skip jobs
     code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code, query)
     selection = JobSelection(
-        state=body.state, owner=body.owner, code=code, failed_since=body.failed_since, failed_until=body.failed_until
+        state=body.state,
+        job_id=body.job_id,
+        owner=body.owner,
+        code=code,
+        failed_since=body.failed_since,
+        failed_until=body.failed_until,
     )
     async with gateway.limits.bulk_changes.slot(caller.payer):
-        jobs, last = await retry_all(gateway.ports, caller, selection, before)
+        jobs, last = await retry_all(gateway.ports, caller, selection, before, dry_run=body.dry_run)
     gateway.overview.invalidate()
     return json_response(
         RetriesResource(jobs=jobs, next_cursor=last and cursor_of(last, RETRIES, code, *query)), status=202

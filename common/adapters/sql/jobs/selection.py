@@ -34,6 +34,8 @@ async def select_ids(
     db: Database, selection: JobSelection, before: UUID | None, limit: int
 ) -> tuple[list[UUID], UUID | None]:
     ranges = {state: _newest_first(state, before) for state in _STATES[selection.state]}
+    if selection.job_id:
+        ranges = {state: jobs.where(_C.id == selection.job_id) for state, jobs in ranges.items()}
     async with db.scanning() as connection:
         last_read = (each.offset(written_out(MAX_READ - 1)).limit(written_out(1)) for each in ranges.values())
         end = max(filter(None, [await connection.scalar(each) for each in last_read]), default=None)
@@ -60,14 +62,22 @@ def _is_from(db: Database, state: JobState | None, end: UUID) -> ColumnElement[b
     return tuple_(_C.state, _C.id) >= (state.value, end) if state and db.is_postgres else _C.id >= end
 
 
+def _has_code(selection: JobSelection) -> ColumnElement[bool]:
+    if selection.code:
+        return _C.failure_code == selection.code
+    # A cancelled job is retried only on purpose.
+    return HAS_FAILED if selection.job_id else _C.failure_code != FailureCode.CANCELLED
+
+
 def _conditions(db: Database, selection: JobSelection, tags: list[str]) -> Iterator[ColumnElement[bool]]:
     uploaded_at = of_image(IMAGES.c.created_at)
     # A delayed job has not failed, so its last change counts.
     failed_at = func.coalesce(_C.failed_at, _C.updated_at)
     if selection.owner is not None:
         yield _C.owner == selection.owner
-    has_code = _C.failure_code == selection.code if selection.code else _C.failure_code != FailureCode.CANCELLED
-    yield {"failed": has_code, "delayed": is_pausing(db), "cancellable": is_cancellable(db)}[selection.state]
+    yield {"failed": _has_code(selection), "delayed": is_pausing(db), "cancellable": is_cancellable(db)}[
+        selection.state
+    ]
     yield from (
         at >= time for at, time in ((failed_at, selection.failed_since), (uploaded_at, selection.since)) if time
     )
