@@ -60,6 +60,7 @@ class Figures:
 
     `delayed_since`: the earliest error of a delayed job. `delay_reason`: that job's last error.
     `accounts`: the owners with the most waiting jobs, and how many, the highest first.
+    `is_locked`: no worker has reported lately, and a lock on the whole database may have kept them from it.
     """
 
     now: datetime
@@ -70,6 +71,7 @@ class Figures:
     delayed_since: datetime | None = None
     delay_reason: str | None = None
     accounts: dict[str, int] = field(default_factory=dict)
+    is_locked: bool = False
 
 
 class ReportStore(Protocol):

@@ -67,7 +67,8 @@ class Overview(BaseModel):
 
     `workers_wanted`: how many workers the busy and the waiting work need. It is null while no worker reports.
     `services`: this gateway's `checks` of `/health/ready`. \
-One that takes over a second keeps its last result, or is left out."""
+One that takes over a second keeps its last result, or is left out. \
+`database` is `locked` while a lock keeps the workers from reporting."""
 
     summary: Summary
     workers: list[WorkerResource]
@@ -117,6 +118,7 @@ async def read_overview(ports: Ports, sources: list[SourceCache], *, is_one_proc
         failures=figures.failures,
         minutes=figures.minutes,
         sources=sources,
+        services={"database": "locked"} if figures.is_locked else {},
     )
 
 
@@ -140,7 +142,7 @@ class SharedOverview:
         if not caller.is_admin:
             raise Forbidden("Only the role admin may see the overview. `GET /api/v1/usage` describes your own account.")
         overview, services = await asyncio.gather(self._figures(), self._dependencies.latest_checks(SERVICES_SECONDS))
-        return overview.model_copy(update={"services": services})
+        return overview.model_copy(update={"services": services | overview.services})
 
     def invalidate(self) -> None:
         """Makes the next request read again, so that an admin sees the effect of a retry."""

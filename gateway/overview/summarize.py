@@ -21,6 +21,7 @@ MAX_ADVISED = 8
 
 _DOCTOR = "Check the services with `image-processor doctor`, and read the log."
 _DELAYED = f"`image-processor jobs list --state delayed` shows the jobs. {_DOCTOR}"
+_UNLOCK = "End the program that holds the lock, such as a `sqlite3` shell with an open transaction."
 # By whether everything runs in one process.
 _START = {
     False: "Start one, as with `docker compose up -d worker`. If one runs, read its log.",
@@ -89,6 +90,8 @@ def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
     workers = running_workers(figures)
     long_delay = _delay(figures, LONG_DELAY)
     also = f"; {long_delay}" if long_delay else ""
+    if figures.is_locked:
+        return Summary("stalled", f"No worker can report while the database is locked{also}", _UNLOCK)
     if not workers:
         return Summary("no-workers", f"No worker is running{also}", _START[is_one_process])
     processes = sum(each.processes for each in workers) or 1

@@ -114,3 +114,9 @@ async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
         await world.http.post("/api/v1/retries", json={}, headers=ADMIN)
         await world.http.get("/api/v1/overview", headers=ADMIN)
         assert reads.call_count == 2
+
+
+def test_workers_that_cannot_report_are_not_called_missing():
+    summary = summarize(figures_of(KILLED, is_locked=True), is_one_process=True)
+
+    assert (summary.state, summary.text) == ("stalled", "No worker can report while the database is locked")

@@ -13,13 +13,14 @@ from sqlalchemy import RowMapping, Select, case, delete, func, select, type_coer
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
+from common.adapters.sql.connections.sqlite_lock import is_write_locked
 from common.adapters.sql.jobs.backlog import busiest_accounts, count_backlog, minute_of
 from common.adapters.sql.jobs.history import read_history
 from common.adapters.sql.jobs.job_counts import count_failures, count_jobs, longest_delayed
 from common.adapters.sql.jobs.listing import list_jobs
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
 from common.domain.jobs.job import Job
-from common.domain.jobs.report import KEEP_REPORTS_FOR, ListedState, Report
+from common.domain.jobs.report import GONE_AFTER, KEEP_REPORTS_FOR, ListedState, Report
 from common.ports.report_store import Figures, JobPosition
 
 _REPORTS = WORKER_REPORTS.c
@@ -31,6 +32,7 @@ class SqlReportStore:
 
     def __init__(self, database: Database) -> None:
         self._db = database
+        self._seen_locked_at: datetime | None = None
 
     async def save_report(self, report: Report) -> None:
         await self._db.rows(self._upsert_report, asdict(report), durable=False)
@@ -54,19 +56,28 @@ class SqlReportStore:
         backlog = await count_backlog(self._db, lifetimes=2)
         failures = await count_failures(self._db)
         now = await self._read_clock()
-        reports = await self._db.scan(_select_last_reports())
+        rows = await self._db.scan(_select_last_reports())
+        reports = {_to_report(row): row["seen_at"] for row in rows.mappings()}
+        are_silent = all(each.has_stopped or now - at >= GONE_AFTER for each, at in reports.items())
         delayed = longest_delayed(backlog.groups)
 
         return Figures(
             now=now,
-            reports={_to_report(row): row["seen_at"] for row in reports.mappings()},
+            reports=reports,
             jobs=count_jobs(backlog.groups, failures, now),
             failures=failures,
             minutes=await read_history(self._db, backlog.groups, now),
             delayed_since=delayed.delayed_since if delayed else None,
             delay_reason=delayed.reason if delayed else None,
             accounts=busiest_accounts(backlog.groups),
+            is_locked=are_silent and await self._was_locked_lately(now),
         )
+
+    async def _was_locked_lately(self, now: datetime) -> bool:
+        """After a lock, the workers need a moment for their next reports."""
+        if await is_write_locked(self._db):
+            self._seen_locked_at = now
+        return self._seen_locked_at is not None and now - self._seen_locked_at < GONE_AFTER
 
     async def _read_clock(self) -> datetime:
         result = await self._db.scan(select(type_coerce(self._db.current_time(), UtcDateTime())))
