@@ -1,15 +1,17 @@
 // Cancels an account's waiting jobs, and undoes that.
 
-import { patient } from "./api.js"
 import { confirmed, say } from "./dom.js"
 import { fullLabelOf, labelOf, learnNames } from "./names.js"
 import { plural } from "./words.js"
+import { countRetries, pageOf, pagesOf, retryJobs } from "./workers-bulk.js"
 import { onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
 
 /**
- * `jobs` counts those that are cancelled, between `since` and `until` by the database's clock. `cursor` is set while some are left to cancel.
- * @typedef {{ owner: string, text: string, total: number, jobs: number, since?: string, until?: string, cursor?: string | null }} Cancellation
- * @typedef {{ jobs: number, next_cursor: string | null, started_at?: string, ended_at?: string }} Page
+ * Its jobs were cancelled between `since` and `until`, by the database's clock. An interrupted one has no end.
+ * `jobs` is their number, and only a lower bound unless `isCounted`. `cursor` is set while some are known to be left.
+ * `text` is what the row says when nothing runs. It stays true if the page is closed meanwhile.
+ * @typedef {{ owner: string, text: string, total: number, jobs: number, isCounted?: boolean, since?: string, until?: string, cursor?: string | null }} Cancellation
+ * @typedef {(text: string, share: number) => void} Tell Shows the progress, with a share from 0 to 1.
  */
 
 /**
@@ -18,26 +20,16 @@ import { onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
  */
 const cancellations = new Map(JSON.parse(sessionStorage.getItem("cancellations") ?? "[]"))
 /**
- * The progress of a running cancellation or its undoing, from 0 to 1.
- * @type {Map<Cancellation, number>}
+ * The progress of a running cancellation or its undoing.
+ * @type {Map<Cancellation, { text: string, share: number }>}
  */
 const running = new Map()
 
-/**
- * Yields each response of a route that changes jobs a page at a time.
- * @param {"cancellations" | "retries"} route
- * @param {object} body
- * @param {string | null} [cursor]
- * @returns {AsyncGenerator<Page>}
- */
-export async function* pagesOf(route, body, cursor) {
-  do {
-    /** @type {Page} */
-    const page = await patient.read(`api/v1/${route}`, { method: "POST", json: { ...body, cursor } })
-    yield page
-    cursor = page.next_cursor
-  } while (cursor)
-}
+/** @param {Cancellation} batch */
+const mayUndo = ({ since, jobs, isCounted }) => Boolean(since) && (jobs > 0 || !isCounted)
+
+/** @param {Cancellation} batch */
+const cancelledBy = ({ owner, since, until }) => ({ owner, code: "cancelled", failed_since: since, failed_until: until })
 
 /** @param {string} owner */
 const isBusy = (owner) => [...running.keys()].some((batch) => batch.owner === owner)
@@ -57,7 +49,7 @@ export async function askAndCancel(owner) {
   // Another account's count may have ended first, and one answer must not confirm both.
   if (part("#question").hasAttribute("open")) return
   const question = `Cancel ${plural(total, "waiting or delayed job")} of ${fullLabelOf(owner)}? No file is deleted, and you can undo this. It doesn't stop new uploads.`
-  if (await confirmed(question, `Cancel ${plural(total, "job")}`, "Keep them")) await run({ owner, text: "Cancelling …", total, jobs: 0 }, cancel)
+  if (await confirmed(question, `Cancel ${plural(total, "job")}`, "Keep them")) await run({ owner, text: "No job was cancelled.", total, jobs: 0 }, cancel)
 }
 
 /**
@@ -69,58 +61,72 @@ function closeEarlier(batch) {
     if (earlier === batch || earlier.owner !== batch.owner) continue
     earlier.until ??= batch.since
     earlier.cursor = null
-    if (!earlier.jobs) cancellations.delete(name)
+    if (!mayUndo(earlier)) cancellations.delete(name)
   }
 }
 
-/** @param {Cancellation} batch */
-async function* cancel(batch) {
+/** @type {(batch: Cancellation, tell: Tell) => Promise<void>} */
+async function cancel(batch, tell) {
   const { owner, total } = batch
-  for await (const { jobs, next_cursor, started_at, ended_at } of pagesOf("cancellations", { owner }, batch.cursor)) {
-    batch.since ??= started_at
-    closeEarlier(batch)
-    // An interrupted one has no end, because a call whose response was lost may have cancelled more.
+  tell("Cancelling …", batch.jobs / total)
+  // Undo needs the start, so it is known before anything changes.
+  batch.since ??= (await pageOf("cancellations", { owner, dry_run: true })).started_at
+  closeEarlier(batch)
+  batch.text = uncounted(batch)
+  tell("Cancelling …", batch.jobs / total)
+  for await (const { jobs, next_cursor, ended_at } of pagesOf("cancellations", { owner }, batch.cursor)) {
     if (!next_cursor) batch.until = ended_at
     batch.cursor = next_cursor
     batch.jobs += jobs
-    batch.text = `${plural(batch.jobs, "job")} cancelled${next_cursor ? " so far" : ""}.`
-    yield batch.jobs / total
+    batch.text = uncounted(batch)
+    tell(batch.jobs ? `${plural(batch.jobs, "job")} cancelled so far.` : "Counting …", batch.jobs / total)
   }
+  batch.jobs = await countRetries(cancelledBy(batch))
+  batch.isCounted = true
+  batch.text = `${plural(batch.jobs, "job")} cancelled.`
 }
 
-/** @param {Cancellation} batch */
-async function* undo(batch) {
-  let queued = 0
+/**
+ * A call without a response may have cancelled more.
+ * @param {Cancellation} batch
+ */
+function uncounted({ jobs, until }) {
+  const count = jobs ? `At least ${plural(jobs, "job")} cancelled.` : "The number of cancelled jobs is unknown."
+  return until ? count : `Stopped before the end. ${count}`
+}
+
+/** @type {(batch: Cancellation, tell: Tell) => Promise<void>} */
+async function undo(batch, tell) {
   batch.cursor = null
-  for await (const { jobs, next_cursor } of pagesOf("retries", { owner: batch.owner, code: "cancelled", failed_since: batch.since, failed_until: batch.until })) {
-    queued += jobs
-    batch.text = `${plural(queued, "job")} queued again${next_cursor ? " so far" : ""}.`
-    yield queued / batch.jobs
-  }
+  batch.text = "Undo stopped before the end."
+  tell("Undoing …", 0)
+  const queued = await retryJobs(cancelledBy(batch), (soFar, share) => tell(`${plural(soFar, "job")} queued again so far.`, share))
   batch.jobs = 0
+  batch.isCounted = true
+  batch.text = queued ? `${plural(queued, "job")} queued again.` : "None of these jobs is cancelled any more."
 }
 
 /** @param {Cancellation} batch */
 const nameOf = (batch) => [...cancellations].find(([, each]) => each === batch)?.[0] ?? `${batch.owner} ${Date.now()}`
 
-/** @type {(batch: Cancellation, steps: (batch: Cancellation) => AsyncGenerator<number>) => Promise<void>} */
-async function run(batch, steps) {
+/** @type {(batch: Cancellation, action: (batch: Cancellation, tell: Tell) => Promise<void>) => Promise<void>} */
+async function run(batch, action) {
   if (isBusy(batch.owner)) return sayBusy(batch.owner)
   cancellations.set(nameOf(batch), batch)
-  running.set(batch, 0)
-  showCancellations()
+  /** @type {Tell} */
+  const tell = (text, share) => {
+    running.set(batch, { text, share })
+    showCancellations()
+  }
+  tell("One moment …", 0)
   const status = part(`#cancellations [data-name="${CSS.escape(nameOf(batch))}"] p`)
   status.focus({ preventScroll: true })
   // The buttons appear below it, and the summary above it may shrink.
-  if (steps === cancel) status.scrollIntoView({ block: "center" })
+  if (action === cancel) status.scrollIntoView({ block: "center" })
   try {
-    for await (const share of steps(batch)) {
-      running.set(batch, share)
-      showCancellations()
-    }
+    await action(batch, tell)
   } catch (error) {
-    const stopped = steps === undo ? "Undo stopped before the end" : `Stopped after ${plural(batch.jobs, "job")}`
-    batch.text = `${stopped}. ${reasonOf(error)}`
+    batch.text = `${batch.text} ${reasonOf(error)}`
   }
   running.delete(batch)
   showCancellations()
@@ -139,14 +145,14 @@ function showCancellations() {
 
 /** @type {(row: HTMLElement, batch: Cancellation) => void} */
 function showCancellation(row, batch) {
-  const { owner, text, jobs, since, cursor } = batch
-  const isRunning = running.has(batch)
+  const { owner, text, since, until, cursor, isCounted } = batch
+  const progress = running.get(batch)
   const began = since ? `Cancelled at ${new Date(since).toLocaleTimeString()}` : ""
-  write(row, { bdi: labelOf(owner), "p span": text, small: began })
-  Object.assign(part("progress", row), { hidden: !isRunning, value: running.get(batch) ?? 0 })
-  part(".answers", row).hidden = isRunning
-  part(".continue", row).hidden = Boolean(since && !cursor)
-  part(".undo", row).hidden = !jobs
+  write(row, { bdi: labelOf(owner), "p span": progress?.text ?? text, small: began })
+  Object.assign(part("progress", row), { hidden: !progress, value: progress?.share ?? 0 })
+  part(".answers", row).hidden = Boolean(progress)
+  part(".continue", row).hidden = Boolean(until || isCounted)
+  part(".undo", row).hidden = !mayUndo(batch)
   for (const button of row.querySelectorAll("button")) button.ariaLabel = `${button.textContent}: ${labelOf(owner)}. ${began}`
   onPress(part(".continue", row), () => (cursor ? run(batch, cancel) : askAndCancel(owner)))
   onPress(part(".undo", row), () => run(batch, undo))

@@ -1,10 +1,11 @@
 // The jobs behind one of the four numbers. The address names the list, so Back returns to it from a picture.
 
-import { IMAGES, service } from "./api.js"
+import { service } from "./api.js"
 import { say } from "./dom.js"
 import { fullLabelOf, labelOf, learnNames } from "./names.js"
-import { afterRetry, plural } from "./words.js"
-import { askAndCancel, pagesOf } from "./workers-cancel.js"
+import { plural } from "./words.js"
+import { retryJobs } from "./workers-bulk.js"
+import { askAndCancel } from "./workers-cancel.js"
 import { TIMEOUT_MILLISECONDS, duration, onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
 
 /**
@@ -104,11 +105,9 @@ function showJob(row, job) {
  * Returns what came of it, in words.
  * @param {Job} job
  */
-async function retry({ image_id, filename, state }) {
-  const response = await service.request(`${IMAGES}/${image_id}/retry`, { method: "POST" })
-  const image = await response.json()
-  if (state === "failed" && response.status !== 202) return `${filename} wasn't queued. If it was retried a moment ago, try again in a minute.`
-  return afterRetry(image)
+async function retry({ id, filename, state }) {
+  const queued = await retryJobs({ job_id: id, state }, () => {})
+  return queued ? `${filename} is queued again.` : `This job of ${filename} is no longer ${state === "failed" ? "a failed one" : "delayed"}.`
 }
 
 /**
@@ -132,9 +131,6 @@ function detailsOf({ worker, next_attempt_at, attempts, priority }) {
 }
 
 async function retryDelayed() {
-  let queued = 0
-  for await (const { jobs } of pagesOf("retries", { state: "delayed", owner: listed.owner })) {
-    queued += jobs
-    say(`${plural(queued, "job")} queued again.`)
-  }
+  const queued = await retryJobs({ state: "delayed", owner: listed.owner }, (soFar) => say(`${plural(soFar, "job")} queued again so far.`))
+  say(`${plural(queued, "job")} queued again.`)
 }

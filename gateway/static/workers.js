@@ -1,10 +1,11 @@
 // The view "Workers": whether the service keeps up. It is shown instead of the library, so a backlog's events cost it nothing.
 
-import { patient, service, sleep } from "./api.js"
+import { service, sleep } from "./api.js"
 import { confirmed, make, say } from "./dom.js"
 import { labelOf, learnNames } from "./names.js"
 import { become, login, settings, user } from "./session.js"
 import { bytes, plural } from "./words.js"
+import { retryJobs } from "./workers-bulk.js"
 import { askAndCancel, restoreCancellations } from "./workers-cancel.js"
 import { drawHour } from "./workers-chart.js"
 import { STATES, readJobs, showOwner, watchJobs } from "./workers-jobs.js"
@@ -142,6 +143,7 @@ function showFailure(row, { code, jobs, images }) {
   Object.assign(button, { hidden: Boolean(isHopeless), ariaLabel: `Retry: ${cause}` })
   onPress(button, async () => {
     if (code === "cancelled" && !(await confirmed(`Queue ${plural(jobs, "cancelled job")} again, of all accounts?`, "Retry"))) return
-    say(`${plural(await patient.retryAll(code), "rendition")} queued again.`)
+    const queued = await retryJobs({ code }, (soFar) => say(`${plural(soFar, "rendition")} queued again so far.`))
+    say(`${plural(queued, "rendition")} queued again.`)
   })
 }

@@ -15,12 +15,14 @@ from cli.access.keys.add_api_key import add_api_key
 from cli.installation import run_with_ports
 from common.config.settings import load
 from common.domain.accounts.principal import Role
+from common.domain.images.rendition import AskedBy
 from common.usecases.announce import announce
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import PHOTO, row
 from tests.browser.services import emptied, migrated_services
-from tests.support.builders import cause
+from tests.support.builders import cause, rendition_of, several
 from tests.support.forked import ForkedStack
+from tests.support.image_stores import FAILURE
 
 pytestmark = pytest.mark.xdist_group("browser.jobs")
 
@@ -143,6 +145,7 @@ def test_a_delayed_job_gives_its_reason_leads_to_its_picture_and_is_retried(page
     job.get_by_role("link").click()
     expect(page.locator("#detail-state")).to_contain_text(REASON)
     button(page, "Retry now").click()
+    button(page.locator("#question"), "Try again").click()
     expect(page.locator("#detail-state")).to_contain_text("The next attempt is due now.")
     page.go_back()
 
@@ -213,12 +216,12 @@ def test_a_long_cancellation_shows_progress_and_survives_an_error_and_a_reload(p
         button(page, "Cancel 1,250 jobs").click()
     expect(page.get_by_role("progressbar")).to_have_attribute("value", "0.8")
     held[0].fulfill(status=403, json={"detail": "Not now."})
-    expect(page.locator("#cancellations")).to_contain_text("Stopped after 1,000 jobs. Not now.")
+    expect(page.locator("#cancellations")).to_contain_text("At least 1,000 jobs cancelled. Not now.")
 
     page.reload()
     button(page, "Continue: shop").click()
     expect(page.locator("#cancellations")).to_contain_text("1,250 jobs cancelled.")
-    with page.expect_request("**/retries") as undone:
+    with page.expect_request(lambda request: "/retries" in request.url and "dry" not in request.post_data) as undone:
         button(page, "Undo").click()
 
     assert undone.value.post_data_json == {
@@ -271,7 +274,7 @@ def test_each_cancellation_has_an_undo_of_its_own(page, gateway, is_interrupted)
             route.fulfill(json=route.fetch(post_data=body | {"dry_run": True}).json() | {"next_cursor": "more"})
 
     if is_interrupted:
-        page.route("**/cancellations", lose_second_page, times=3)
+        page.route("**/cancellations", lose_second_page, times=4)
     page.set_viewport_size({"width": 320, "height": 660})
     page.goto(f"{gateway.url}/?view=workers&jobs=waiting&owner=shop")
     for count, name in enumerate(["a.jpg", "b.jpg"], 1):
@@ -317,3 +320,80 @@ def test_each_view_names_the_owner_and_is_one_click_away(page, gateway):
     expect(page.locator(".row .owner")).to_have_text([f"Owner: {label}"])
     page.get_by_role("link", name="a.jpg").click()
     expect(page.locator("#detail-size")).to_contain_text(f"Owner: {label}")
+
+
+def lose_responses(page, path, lose):
+    """Lets the service make the first change, and gives its route to `lose`."""
+    lost = []
+
+    def respond(route):
+        if lost or route.request.post_data_json.get("dry_run"):
+            route.continue_()
+        else:
+            lost.append(route.fetch())
+            lose(route)
+
+    page.route(f"**/{path}", respond)
+
+
+def cancel_two_beside_an_earlier_one(page, gateway):
+    gateway.add("shop", "earlier.jpg")
+    gateway.http.post(
+        "/api/v1/cancellations", json={"owner": "shop"}, headers=gateway.as_user("admin")
+    ).raise_for_status()
+    for name in "a.jpg", "b.jpg":
+        gateway.add("shop", name)
+    page.goto(f"{gateway.url}/?view=workers&jobs=waiting&owner=shop")
+    page.locator("#cancel-listed").click()
+    button(page, "Cancel 2 jobs").click()
+
+
+def test_the_counts_are_right_although_the_responses_were_lost(page, gateway):
+    for path in "cancellations", "retries":
+        lose_responses(page, path, lambda route: route.abort())
+
+    cancel_two_beside_an_earlier_one(page, gateway)
+
+    expect(page.locator("#cancellations")).to_contain_text("2 jobs cancelled.")
+    button(page, "Undo").click()
+    expect(page.locator("#cancellations")).to_contain_text("2 jobs queued again.")
+    assert gateway.names("failed") == {"earlier.jpg"}
+
+
+@pytest.mark.parametrize("is_reloaded", [False, True])
+def test_a_cancellation_without_any_response_has_an_unknown_count_and_can_be_undone(page, gateway, is_reloaded):
+    held = []
+    lose_responses(page, "cancellations", held.append)
+    page.on("dialog", lambda dialog: dialog.accept())
+    cancel_two_beside_an_earlier_one(page, gateway)
+    expect(page.get_by_text("There are no waiting jobs.")).to_be_visible()
+
+    if is_reloaded:
+        page.reload()
+    else:
+        held[0].fulfill(status=500, json={"detail": "Lost."})
+
+    expect(page.locator("#cancellations")).to_contain_text("The number of cancelled jobs is unknown.")
+    button(page, "Undo").click()
+    expect(page.locator("#cancellations")).to_contain_text("2 jobs queued again.")
+    assert gateway.names("failed") == {"earlier.jpg"}
+
+
+def test_a_rows_retry_queues_that_job_and_no_other(page, gateway):
+    image = several("flip", "mirror", owner="shop")
+
+    async def fail_two_sizes_and_a_link(ports):
+        await ports.images.add(image, HOUR)
+        linked = rendition_of(await ports.images.job(image.id), "grayscale", asked_by=AskedBy.LINK)
+        await ports.renditions.add_rendition(linked, None, HOUR, 5)
+        for each in (*image.renditions, linked):
+            held = await ports.jobs.claim(each.id, HOUR)
+            await ports.jobs.fail(each.id, held.fence, FAILURE, HOUR)
+
+    gateway.with_ports(fail_two_sizes_and_a_link)
+    page.goto(f"{gateway.url}/?view=workers&jobs=failed")
+
+    for steps, left in ("grayscale", ["mirror", "flip"]), ("flip", ["mirror"]):
+        button(page.locator("#job-list li", has_text=steps), "Retry").click()
+        expect(page.locator("#said")).to_contain_text("is queued again.")
+        expect(page.locator("#job-list code")).to_have_text(left)

@@ -1,5 +1,6 @@
 """The view Workers."""
 
+import sqlite3
 from contextlib import closing
 
 import pytest
@@ -8,6 +9,7 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, row
 from tests.support.forked import ForkedServer
+from tests.support.polling import wait_until
 
 MARKUP = "<img src=x>" + "long" * 20
 
@@ -136,7 +138,7 @@ def test_an_outage_does_not_say_that_the_workers_keep_up(page, stack):
     assert page.locator("#summary-advice").inner_text() == "image-processor doctor says what to do."
 
 
-def test_a_failed_jobs_row_retries_its_picture(page, server):
+def test_a_failed_jobs_row_says_what_came_of_its_retry(page, server):
     user = server.as_user("shop")
     server.final(user, server.upload(user, LARGE, "large.jpg", processing="resize:1000:down|quality:70").json()["id"])
     page.add_init_script(f"sessionStorage.setItem('key', '{server.token('admin-user')}')")
@@ -148,6 +150,27 @@ def test_a_failed_jobs_row_retries_its_picture(page, server):
     retry.click()
     expect(page.locator("#said")).to_have_text("large.jpg is queued again.")
 
-    page.route("**/retry", lambda route: route.fulfill(status=200, json={}))
+    page.route("**/retries", lambda route: route.fulfill(status=202, json={"jobs": 0, "next_cursor": None}))
     retry.click()
-    expect(page.locator("#said")).to_contain_text("large.jpg wasn't queued.")
+    expect(page.locator("#said")).to_contain_text("This job of large.jpg is no longer a failed one.")
+
+
+def test_a_locked_database_is_not_taken_for_a_missing_worker(page, server):
+    page.add_init_script(f"sessionStorage.setItem('key', '{server.token('admin-user')}')")
+    with closing(sqlite3.connect(server.folder / "data/images.db", timeout=30, isolation_level=None)) as database:
+
+        def lock_after_the_last_report():
+            """The reports are aged, so that the test needn't wait until they are overdue."""
+            aged = database.execute("UPDATE worker_reports SET seen_at = '2026-01-01 00:00:00.000000'").rowcount
+            database.execute("BEGIN IMMEDIATE")
+            if aged and not database.execute("SELECT 1 FROM worker_reports WHERE seen_at > '2026-01-02'").fetchall():
+                return True
+            database.rollback()
+            return False
+
+        wait_until(lock_after_the_last_report, "a lock without a fresh report")
+        page.goto(f"{server.url}/?view=workers")
+
+        expect(page.locator("#summary h2")).to_contain_text("The database is locked")
+        expect(page.locator("#summary")).not_to_contain_text("No worker is running")
+        expect(page.locator("#services li").first).to_have_text("Database locked")
