@@ -35,6 +35,7 @@ const ACTIONS = {
 const ACTORS = { "user:": "User", "key:": "API key", "ticket:": "Upload ticket", "source:": "Cloudinary client of" }
 
 const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" })
+const timesOfUploads = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" })
 
 /**
  * Makes a link to all entries with this value. <bdi> keeps right-to-left names from reordering the sentence.
@@ -51,6 +52,23 @@ function who(actor) {
 }
 
 /**
+ * Returns the id of the image that an entry is about, if any.
+ * @param {AuditEntry} entry
+ */
+export const imageIdOf = ({ action, target }) => (/^(image|file)\./.test(action) ? target : null)
+
+/**
+ * Tells pictures of one name apart, also deleted ones. Their ids are UUIDv7, which begin with a time and end at random.
+ * @param {string} id
+ */
+function whichPicture(id) {
+  const milliseconds = /^([\da-f]{8}-[\da-f]{4})-7/.exec(id)?.[1].replace("-", "")
+  if (!milliseconds) return []
+  const added = new Date(Number.parseInt(milliseconds, 16))
+  return [` · Picture ${id.slice(-8)}, added `, make("time", { dateTime: added.toISOString() }, timesOfUploads.format(added))]
+}
+
+/**
  * `picture` is the file name or image key that found the entries. No other name is known for a deleted image.
  * @type {(entries: AuditEntry[], picture?: string) => HTMLElement[]}
  */
@@ -63,11 +81,13 @@ export function entryRows(entries, picture) {
 }
 
 /** @type {(entry: AuditEntry, picture?: string) => HTMLElement} */
-function entryRow({ at, actor, action, account, target }, picture) {
+function entryRow(entry, picture) {
+  const { at, actor, action, account, target } = entry
+  const imageId = imageIdOf(entry)
   // A later version may record other actions.
   const [before, after] = ACTIONS[action] ?? [`${action} `]
   const time = make("time", { dateTime: at }, times.format(new Date(at)))
   const what = make("p", { className: "what" }, before, target && searchLink("target", target, picture), after)
-  const where = make("small", {}, "Account ", searchLink("account", account, labelOf(account)))
+  const where = make("small", {}, "Account ", searchLink("account", account, labelOf(account)), ...(imageId ? whichPicture(imageId) : []))
   return make("li", { tabIndex: -1 }, time, make("p", { className: "who" }, ...who(actor)), make("div", {}, what, where))
 }

@@ -1,6 +1,6 @@
 // The view "Activity": searches the audit trail. The page's address holds the search.
 
-import { entryRows } from "./activity-entry.js"
+import { entryRows, imageIdOf } from "./activity-entry.js"
 import { interpret } from "./activity-search.js"
 import { activityAddress } from "./address.js"
 import { service } from "./api.js"
@@ -21,6 +21,11 @@ const EMPTY = "Nothing is recorded yet, or the entries have expired. With AUDIT_
 const [form, list, status, problem, more] = ["form", "ul", "[role=status]", "[role=alert]", "#older-entries"].map((each) => part(`#activity ${each}`))
 const fields = [...form.querySelectorAll("input")]
 const choices = part("#meanings")
+/**
+ * The images that the listed entries are about.
+ * @type {Set<string>}
+ */
+const imageIds = new Set()
 let searching = new AbortController()
 
 export function watchActivity() {
@@ -57,6 +62,7 @@ function search() {
   const filters = typedFilters()
   part("#all-entries").hidden = !Object.keys(filters).length
   list.replaceChildren()
+  imageIds.clear()
   more.hidden = choices.hidden = true
   readFirstPage(query.get("as") === "picture" ? { ...filters, as: "picture" } : filters, searching.signal)
 }
@@ -102,6 +108,7 @@ async function readPage(filters, cursor, signal) {
     const { items, next_cursor } = /** @type {{ items: AuditEntry[], next_cursor: string | null }} */ (await service.read("api/v1/audit", request))
     const rows = entryRows(items, filters.picture)
     list.append(...rows)
+    for (const id of items.map(imageIdOf)) if (id) imageIds.add(id)
     status.textContent = summary(filters, Boolean(next_cursor))
     if (document.activeElement === more) (rows[0] ?? status).focus()
     Object.assign(more, { hidden: !next_cursor, textContent: "Show older entries", onclick: () => readPage(filters, next_cursor, signal) })
@@ -114,7 +121,8 @@ async function readPage(filters, cursor, signal) {
 /** @type {(filters: Record<string, string>, hasMore: boolean) => string} */
 function summary(filters, hasMore) {
   const count = list.childElementCount
-  if (count) return `${count.toLocaleString("en")} ${count === 1 ? "entry" : "entries"}${hasMore ? " so far" : ""}`
+  const namesakes = filters.picture && imageIds.size > 1 ? ` about ${imageIds.size.toLocaleString("en")} different pictures` : ""
+  if (count) return `${count.toLocaleString("en")} ${count === 1 ? "entry" : "entries"}${namesakes}${hasMore ? " so far" : ""}`
   if (!choices.hidden) return "Choose one of the matches above."
   if (filters.picture) return `${NO_MATCH} ${BY_LINK}`
   return Object.keys(filters).length ? NO_MATCH : EMPTY

@@ -1,7 +1,10 @@
 """Activity finds entries by the names that a picture had, and by the ids that it shows."""
 
+import re
+
 from playwright.sync_api import expect
 
+from tests.browser.actions import PHOTO
 from tests.browser.library_view import stored
 from tests.browser.other_views import open_as_admin, search
 
@@ -31,3 +34,31 @@ def test_a_person_is_found_by_the_short_id_and_by_the_whole_label(page, stack):
             search(page, label, text)
             expect(page.locator("#activity [role=status]")).to_have_text("1 entry")
             expect(who).to_have_text(f"User user ({short})")
+
+
+def test_two_pictures_that_had_one_name_are_told_apart(page, stack):
+    first = stored(stack, "twice.jpg")
+    stack.http.delete(first["links"]["self"], headers=stack.as_user()).raise_for_status()
+    second = stored(stack, "twice.jpg")
+    stack.http.delete(second["links"]["self"], headers=stack.as_user("admin-user")).raise_for_status()
+
+    open_as_admin(page, f"{stack.url}/?view=activity&target=twice.jpg")
+
+    expect(page.locator("#activity [role=status]")).to_have_text("2 entries about 2 different pictures")
+    for entry, image in zip(page.locator("#activity li").all(), (second, first), strict=True):
+        expect(entry).to_contain_text(f"Picture {image['id'][-8:]}, added ")
+        expect(entry.locator("small time")).to_have_attribute("datetime", re.compile(image["created_at"][:10]))
+
+
+def test_an_earlier_version_in_the_trash_names_who_trashed_its_successor(page, stack):
+    earlier = stored(stack, "earlier.jpg", key="versioned.jpg")
+    user = stack.as_user()
+    current = stack.upload(user, PHOTO, "current.jpg", key="versioned.jpg", replace="true").json()
+    stack.final(user, current["id"])
+    trashing = stack.http.patch(current["links"]["self"], headers=stack.as_user("admin-user"), json={"trashed": True})
+    trashing.raise_for_status()
+
+    open_as_admin(page, f"{stack.url}/?view=activity&target={earlier['id']}")
+
+    expect(page.locator("#activity .what").first).to_have_text("Put the picture earlier.jpg into the trash")
+    expect(page.locator("#activity .who").first).to_contain_text("User admin-user")

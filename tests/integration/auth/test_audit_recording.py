@@ -341,3 +341,23 @@ async def test_commands_and_deletions_are_recorded_on_a_full_disk(site, tmp_path
     assert await command("jobs", "cancel", "--owner=alice", "--dry-run") == []
     assert await command("jobs", "cancel", "--owner=alice", "--yes") == by("command", None, "jobs.cancel")
     assert await site.send("DELETE", f"{IMAGES}/{image}") == by("user:carol", image, "image.delete")
+
+
+async def test_earlier_versions_that_follow_their_image_get_entries_of_their_own(site):
+    apart, earlier, current = [await site.image(key=name) for name in ("logo", "second", "third")]
+    for image in earlier, current:
+        await site.send("PATCH", f"{IMAGES}/{image}", json={"key": "logo", "replace": True})
+    await site.send("PATCH", f"{IMAGES}/{apart}", ALICE, json={"trashed": True})
+    url = f"{IMAGES}/{current}"
+
+    for is_trashed, action in (True, "image.trash"), (False, "image.restore"):
+        expected = by("user:carol", current, action) + by("user:carol", earlier, action)
+        assert await site.send("PATCH", url, json={"trashed": is_trashed}) == expected
+
+    # A version that came back by itself isn't restored a second time.
+    await site.send("PATCH", url, json={"trashed": True})
+    await site.send("PATCH", f"{IMAGES}/{earlier}", json={"trashed": False})
+    assert await site.send("PATCH", url, json={"trashed": False}) == by("user:carol", current, "image.restore")
+
+    deleted = by("user:carol", current, "image.delete") + by("user:carol", earlier, "image.trash")
+    assert await site.send("DELETE", url) == deleted
