@@ -20,7 +20,8 @@ from common.config.settings import Settings
 from common.config.source_fields import NAME
 from common.dialects import imgix
 from common.dialects.imgix.query import with_plain_separators
-from common.domain.delivery.link import canonical_link_steps, signature_of, slashes_to_bars
+from common.domain.delivery.link import canonical_link_steps, parse_link_steps, signature_of, slashes_to_bars
+from common.domain.processings.focus import check_has_point
 from common.domain.sources.source import PREFIX, decoded_path
 from common.errors import ImageNotFound
 
@@ -60,6 +61,7 @@ def _signed_link(image_id: UUID, steps: str, expires: int | None, data: Path | N
     settings = signing_settings(data)
     # Steps that were copied from a link are separated by `/`, and those typed by hand by `|`. Accept both.
     canonical_steps = canonical_link_steps(slashes_to_bars(steps))
+    check_has_point(parse_link_steps(canonical_steps).processing)
     return settings.link(image_id, canonical_steps, expires_at, private=private)
 
 

@@ -11,7 +11,8 @@ from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
-from common.domain.images.image import Image, Priority, Retention
+from common.domain.images.focus_followers import focus_steps
+from common.domain.images.image import Image, Priority, Retention, Upload
 from common.domain.images.key_state import key_fields
 from common.domain.images.rendition import Delay, FailureCode, ImageStatus, Rendition
 from common.domain.steps import Hidden
@@ -70,6 +71,9 @@ class RenditionResource(BaseModel):
 
     status: ImageStatus
     processing: str
+    focus_processing: str | None = Field(
+        None, description="its steps with `fill:focus`, if it is remade whenever the image's focus changes"
+    )
     hides: list[Hidden] = Field([], description="what its steps hide, and those that a remake is about to give it")
     attempts: int
     error: ImageFailure | None = Field(validation_alias="failure")
@@ -81,8 +85,9 @@ class RenditionResource(BaseModel):
     links: RenditionLinks = Field(default_factory=lambda: RenditionLinks(self_=""))
 
     @classmethod
-    def of(cls, rendition: Rendition, name: str, addresses_of: AddressesOf) -> Self:
+    def of(cls, upload: Upload, rendition: Rendition, name: str, addresses_of: AddressesOf) -> Self:
         resource = cls.model_validate(rendition, from_attributes=True)
+        resource.focus_processing = focus_steps(upload, name, rendition)
         resource.hides = in_order(rendition_hides(rendition))
         resource.remaking = rendition.is_remaking(name)
         resource.links.self_ = f"{IMAGES}/{rendition.image_id}/renditions/{name}"
@@ -191,7 +196,9 @@ the first
 
     @classmethod
     def of(cls, image: Image, addresses_of: AddressesOf, retention: Retention) -> Self:
-        renditions = {name: RenditionResource.of(each, name, addresses_of) for name, each in image.named().items()}
+        renditions = {
+            name: RenditionResource.of(image, each, name, addresses_of) for name, each in image.named().items()
+        }
         values = {name: getattr(image, name) for name in _FROM_IMAGE} | key_fields(image.key_state)
         values |= {"renditions": renditions, "rendition": next(iter(renditions)) if image.first else None}
         values |= {"purge_at": retention.purge_at(image), "frames": image.known_frames}

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0071, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0072, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -257,6 +257,7 @@ CREATE TABLE images (
     embedded text,
     taken_at text COLLATE "C",
     read_due_at timestamp with time zone,
+    followers text,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_size CHECK (size_bytes > 0 AND width > 0 AND height > 0)

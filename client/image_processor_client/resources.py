@@ -43,11 +43,13 @@ class Rendition(TypedDict):
 
     While it is `remaking`, `result` is the old picture. `remake_error` says why the last remake failed.
 
-    `hides` is what its steps hide, and those that a remake is about to give it.
+    `hides` is what its steps hide, and those that a remake is about to give it. `focus_processing` is its steps with
+    `fill:focus`, if it is remade whenever the image's focus changes.
     """
 
     status: Status
     processing: str
+    focus_processing: str | None
     hides: list[Hidden]
     attempts: int
     error: Failure | None

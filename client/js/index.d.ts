@@ -45,13 +45,15 @@ export interface Rendition {
   error: { code: string; detail: string } | null
   /** `url` works without a token. Events and tickets have no `download_url`. */
   result: (Content & { url: string; download_url?: string }) | null
+  /** Its steps with `fill:focus`, if it is remade whenever the image's focus changes. */
+  focus_processing: string | null
   /** A new picture is being made, and `result` is the old one until then. */
   remaking: boolean
   /** Why the last remake failed. */
   remake_error: Rendition["error"]
 }
 
-type TicketRendition = Omit<Rendition, "hides" | "remaking" | "remake_error">
+type TicketRendition = Omit<Rendition, "focus_processing" | "hides" | "remaking" | "remake_error">
 
 /** What a visitor with a ticket sees. `processing`, `attempts` and `result` are those of the first rendition. */
 export interface TicketImage extends Content, TicketRendition {

@@ -23,6 +23,7 @@ from common.dialects.unsigned_sizes import bounded, within_sizes
 from common.dialects.upload_hiding import with_upload_detail_hidden, with_upload_parts_hidden
 from common.dialects.watermarks import with_marks
 from common.domain.images.image import Upload
+from common.domain.processings.focus import at_focus
 from common.domain.processings.largest_animation import url_names_exact_size
 from common.domain.processings.largest_still import is_very_large
 from common.domain.processings.processing import Processing, parse
@@ -126,7 +127,7 @@ class ParsedRequest:
 
     def _requested_processing(self, original: Original) -> Processing:
         """Returns the dialect's processing, after checking its page and format against the original."""
-        requested = self.options.processing(original)
+        requested = at_focus(self.options.processing(original), original.focus, original.kind, original.size)
         description = self.options.description
         if description and description.page:
             page = description.page if original.kind is Format.PDF else None

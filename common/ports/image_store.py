@@ -3,7 +3,7 @@
 Their rows are the only source of truth.
 """
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Protocol
@@ -36,12 +36,14 @@ class ChangedImage:
     `affected`: the image that lost its key to this one, if any, and the earlier versions that followed it.
     `before`: the image as the change found it.
     `replaced_id`: the upload that `Change.overwrites` has made an earlier version, if any.
+    `queued`: the jobs that move its crops to a new focus. They need a message.
     """
 
     image: Image
     affected: list[Image]
     before: Image
     replaced_id: UUID | None = None
+    queued: Sequence[Job] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,8 +147,10 @@ class ImageStore(Protocol):
 
         Earlier versions get the image's window, and so do the replacements that have inherited it.
 
-        Returns None if there is no such image of this owner (None: of any). Raises KeyTaken, FileHidden, and what
-        `Change.applied_to` does.
+        A new focus queues the jobs of `follow_focus` in the same transaction.
+
+        Returns None if there is no such image of this owner (None: of any). Raises KeyTaken, FileHidden,
+        TooManyRenditions, QuotaExceeded, and what `Change.applied_to` does.
         """
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:

@@ -31,10 +31,12 @@ class RenditionStore(Protocol):
         due_in: timedelta,
         max_renditions: int,
         max_stored_bytes: int | None = None,
+        *,
+        focus_steps: str | None = None,
     ) -> Job | None:
         """Stores a further rendition of an upload, and gives it the name, if any, through `give_name`.
 
-        Returns its job.
+        Returns its job. With `focus_steps`, which are its steps with `fill:focus`, the name follows the focus.
 
         If the upload has a rendition with the same processing already, this returns that one. If it is asked for by
         name and `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone,

@@ -75,5 +75,5 @@ async def _rendition(ports: Ports, event: Event, addresses_of: Callable[[Renditi
     name = next((name for name, processing in upload.names.items() if processing == job.rendition.processing), None)
     if name is None:
         return {}
-    rendition = RenditionResource.of(job.rendition, name, addresses_of)
+    rendition = RenditionResource.of(upload, job.rendition, name, addresses_of)
     return {"name": name, **rendition.model_dump(mode="json", by_alias=True, exclude=_TEMPORARY)}

@@ -8,6 +8,7 @@ from functools import lru_cache, partial
 from uuid import UUID
 
 from common.domain.ids import uuid7
+from common.domain.images.focus_followers import as_follower, steps_for
 from common.domain.images.image import Original, Priority, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.images.room import RoomRequest, make_room, pictures_to_free
@@ -155,7 +156,7 @@ def further_rendition(
     Raises InvalidProcessing.
     """
     check_models(steps, policy)
-    steps = shrink_unless_exact(steps, upload, policy)
+    steps = steps_for(upload, shrink_unless_exact(steps, upload, policy))
     now = datetime.now(UTC)
     rendition = Rendition(
         id=uuid7(),
@@ -170,6 +171,11 @@ def further_rendition(
     return new_job(upload, rendition, priority, now)
 
 
+def follower_steps(upload: Upload, steps: Processing, policy: RenditionPolicy) -> str | None:
+    """Returns the steps that a name remembers if they have `fill:focus`, as small as its rendition's."""
+    return as_follower(shrink_unless_exact(steps, upload, policy)) if steps.follows_focus else None
+
+
 async def add_named_rendition(
     ports: Ports, upload: Upload, name: str, steps: Processing, priority: Priority, policy: RenditionPolicy
 ) -> Rendition:
@@ -178,7 +184,7 @@ async def add_named_rendition(
         raise ImageTrashed
     requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
     await keep_original(ports, upload)
-    return await add_rendition(ports, requested, name, policy)
+    return await add_rendition(ports, requested, name, policy, focus_steps=follower_steps(upload, steps, policy))
 
 
 async def add_rendition(
@@ -187,10 +193,12 @@ async def add_rendition(
     name: str | None,
     policy: RenditionPolicy,
     slot: AbstractAsyncContextManager[None] | None = None,
+    *,
+    focus_steps: str | None = None,
 ) -> Rendition:
     """Makes a further rendition of a stored upload, and returns it.
 
-    `name`: from now on, it means this rendition.
+    `name`: from now on, it means this rendition. With `focus_steps`, it follows the focus.
 
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has
     failed, and is asked for by name, it is tried again.
@@ -206,7 +214,7 @@ async def add_rendition(
             if before is None or before.result is None:
                 await check_with_marks(ports, requested.original, parse(processing), policy)
             await keep_marks(ports, requested.owner, [parse(processing)])
-        job = await _store_job(ports, requested, name, policy)
+        job = await _store_job(ports, requested, name, policy, focus_steps)
     if job is None:
         raise ImageNotFound
     is_retried = (
@@ -224,14 +232,18 @@ async def add_rendition(
     return job.rendition
 
 
-async def _store_job(ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy) -> Job | None:
+async def _store_job(
+    ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy, focus_steps: str | None
+) -> Job | None:
     """Does what `RenditionStore.add_rendition` does, and makes room if the image is full."""
     quota = await ports.quotas.quota_of(requested.owner, policy.max_stored_bytes)
     request = None
     # A further round means that another request has taken the room, so the requests as a whole always get on.
     while True:
         with suppress(TooManyRenditions):
-            return await ports.renditions.add_rendition(requested, name, FIRST_DISPATCH, policy.max_renditions, quota)
+            return await ports.renditions.add_rendition(
+                requested, name, FIRST_DISPATCH, policy.max_renditions, quota, focus_steps=focus_steps
+            )
         request = request or await _room_request(ports, requested, name, policy)
         edit = await ports.remakes.edit(requested.image_id, partial(make_room, request=request), quota=quota)
         if edit and edit.has_changed:

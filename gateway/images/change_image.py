@@ -6,27 +6,50 @@ from dataclasses import replace
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
+from common.domain.images.focus_followers import Room
 from common.domain.images.image import Image
 from common.domain.jobs.job import Lane
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
+from common.ports.image_store import ChangedImage
 from common.ports.work_limits import WorkLimits
 from common.usecases.announce import announce_images, cache_image
+from common.usecases.publish_job import publish
 from common.usecases.record_action import record_image_action, record_replacement
+from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import WorkerCall, read_on_worker
 from gateway.images.copy_files import keep_original, needs_decode_check
+from gateway.paid_ports import paid_ports
 
 WAIT_SECONDS = 10.0
 
 
-async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, found: Image, change: Change) -> Image:
+async def change_image(
+    ports: Ports,
+    limits: WorkLimits,
+    principal: Principal,
+    found: Image,
+    change: Change,
+    crops: RenditionPolicy | None = None,
+) -> Image:
     """Returns the changed image.
 
-    `found`: the image as the caller has read it.
+    `found`: the image as the caller has read it. `crops`: the rules for the renditions that follow the focus. Only a
+    change that sets the focus or restores the image needs them.
 
     Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change`
     do.
     """
+    if crops and ("focus" in change.labels or change.trashed is False):
+        quota = await paid_ports(ports, limits, principal.payer).quotas.quota_of(found.owner, crops.max_stored_bytes)
+        change = replace(change, room=Room(crops.max_renditions, quota))
+    changed = await _change(ports, limits, principal, found, change)
+    if crops:
+        await asyncio.gather(*(publish(ports, job, crops.stale_after) for job in changed.queued))
+    return changed.image
+
+
+async def _change(ports: Ports, limits: WorkLimits, principal: Principal, found: Image, change: Change) -> ChangedImage:
     async with limits.changes.slot(principal.payer):
         if not await needs_decode_check(ports, found, change):
             return await _apply(ports, principal, found, change)
@@ -36,7 +59,7 @@ async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, f
         return await _apply(ports, principal, found, replace(change, is_readable=failure is None))
 
 
-async def _apply(ports: Ports, principal: Principal, found: Image, change: Change) -> Image:
+async def _apply(ports: Ports, principal: Principal, found: Image, change: Change) -> ChangedImage:
     if change.may_pin:
         await keep_original(ports, found)
     try:
@@ -65,7 +88,7 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
         await asyncio.shield(announce_images(ports, [image, *changed.affected]))
     else:
         await cache_image(ports, image)
-    return image
+    return changed
 
 
 def _actions(before: Image, after: Image) -> list[Action]:

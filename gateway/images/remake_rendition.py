@@ -8,6 +8,7 @@ from datetime import timedelta
 from functools import partial
 from uuid import UUID
 
+from common.domain.images.focus_followers import focus_steps
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.image_edit import ImageEdit, remove_name
 from common.domain.images.remake import request_content, request_remake, request_repair
@@ -21,7 +22,13 @@ from common.usecases.fetch_file import is_lost, matches_checksum
 from common.usecases.free_results import can_be_made_again
 from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
-from gateway.images.add_rendition import RenditionPolicy, add_named_rendition, check_with_marks, further_rendition
+from gateway.images.add_rendition import (
+    RenditionPolicy,
+    add_named_rendition,
+    check_with_marks,
+    follower_steps,
+    further_rendition,
+)
 from gateway.images.check_watermarks import keep_marks
 from gateway.images.copy_files import is_stored, keep_original
 
@@ -43,12 +50,9 @@ async def remake_rendition(
     Raises RateLimited, RemakePending, and what `add_named_rendition` does.
     """
     quota = await ports.quotas.quota_of(upload.owner, policy.max_stored_bytes)
-    old = await _named(ports, upload.id, name) if steps is None else None
     keeps_steps = steps is None
     if steps is None:
-        if old is None:
-            raise NoSuchRendition
-        steps = parse(old.remake.processing if old.remake and old.is_remaking(name) else old.processing)
+        steps = await _own_steps(ports, upload.id, name)
     requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
     if steps.marks:
         await check_with_marks(ports, upload, steps, policy)
@@ -57,8 +61,14 @@ async def remake_rendition(
 
     def request(edit: ImageEdit) -> None:
         check(edit.image)
-        request_remake(edit, name, requested, policy.max_renditions, keeps_steps=keeps_steps)
-        reserve(edit, requested.rendition.expected_bytes, policy)
+        job = requested
+        if steps.follows_focus:  # the focus may have changed since the caller read it
+            job = further_rendition(edit.upload, steps, policy, priority, AskedBy.NAME)
+        stays = keeps_steps and edit.upload.followers.get(name) != steps.canonical
+        request_remake(edit, name, job, policy.max_renditions, keeps_steps=stays)
+        reserve(edit, job.rendition.expected_bytes, policy)
+        if edit.queued and not keeps_steps:
+            edit.set_follower(name, follower_steps(upload, steps, policy))
 
     edit = await _edit(ports, upload.id, request, quota)
     if edit.queued:
@@ -80,6 +90,15 @@ async def remake_rendition(
             await publish(ports, edit.queued, policy.stale_after)
             return edit.named(name) or edit.queued.rendition
     return rendition
+
+
+async def _own_steps(ports: Ports, image_id: UUID, name: str) -> Processing:
+    """Returns the steps that a name has or waits for, with `fill:focus` if it follows. Raises NoSuchRendition."""
+    image = await ports.images.get(image_id)
+    rendition = image.named().get(name) if image else None
+    if image is None or rendition is None:
+        raise NoSuchRendition
+    return parse(focus_steps(image, name, rendition) or rendition.next_steps(name))
 
 
 async def repair_result(

@@ -10,12 +10,15 @@ from common.domain.delivery.link import (
     PREFIX,
     Link,
     is_signed,
+    link_steps_text,
     parse_link_steps,
     processing_to_check,
     seconds_left,
     split_off_expiry,
 )
+from common.domain.images.focus_followers import steps_for
 from common.domain.images.image import Image
+from common.domain.processings.focus import check_has_point
 from common.domain.visibility.missed_areas import check_new_areas
 from common.errors import ImageNotFound, ImageTrashed, InvalidLink
 from common.ports import Ports
@@ -33,6 +36,14 @@ from gateway.images.get_image import image_id_of
 from gateway.paid_ports import paid_ports
 
 
+def steps_of_link(image: Image, processing: str) -> str:
+    """Returns a link's canonical text with the image's point in place of `fill:focus`. Raises InvalidProcessing."""
+    steps, picks_format = parse_link_steps(processing)
+    if not steps.follows_focus:
+        return processing
+    return link_steps_text(steps_for(image, steps), picks_format=picks_format)
+
+
 async def check_link(
     ports: Ports,
     limits: WorkLimits,
@@ -47,7 +58,7 @@ async def check_link(
 
     Raises InvalidProcessing if the picture can't be made, and ImageNotFound.
 
-    `processing`: the link's canonical text. `is_preset`: the caller has asked for it by a preset's name.
+    `processing`: what `steps_of_link` returns. `is_preset`: the caller has asked for it by a preset's name.
 
     A stored picture needs no watermark any more, so it can still be linked after that was deleted.
     """
@@ -90,4 +101,6 @@ def verify_link(keys: tuple[bytes, ...], path: str) -> Link:
     text, expires_at = split_off_expiry(steps)
     seconds_left(expires_at)
     # A picture that is stored needs no plugin.
-    return Link(image_id_of(given_id), *parse_link_steps(text, keeps_unknown=True), expires_at, has_old_key)
+    processing, picks_format = parse_link_steps(text, keeps_unknown=True)
+    check_has_point(processing)
+    return Link(image_id_of(given_id), processing, picks_format, expires_at, has_old_key)

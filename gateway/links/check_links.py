@@ -10,15 +10,15 @@ from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.list_images import Page
-from gateway.links.check_link import check_link
+from gateway.links.check_link import check_link, steps_of_link
 
 
 @dataclass(frozen=True, slots=True)
 class CheckedImage:
-    """`may_link`: the link's picture can be made of this image."""
+    """`steps` are those of the image's link, or None if the link's picture can't be made of this image."""
 
     image: Image
-    may_link: bool
+    steps: str | None
 
 
 async def check_links(
@@ -40,11 +40,12 @@ async def check_links(
         if image.copy:
             continue
         try:
-            await check_link(ports, limits, policy, caller, image, processing, is_preset=is_preset)
+            steps = steps_of_link(image, processing)
+            await check_link(ports, limits, policy, caller, image, steps, is_preset=is_preset)
         except InvalidProcessing, ImageNotFound, TooLarge:
-            checked.append(CheckedImage(image, may_link=False))
+            checked.append(CheckedImage(image, steps=None))
         else:
-            checked.append(CheckedImage(image, may_link=True))
+            checked.append(CheckedImage(image, steps))
         # This lets other requests run in between.
         await asyncio.sleep(0)
     return checked

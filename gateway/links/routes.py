@@ -20,7 +20,7 @@ from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.images.fetch_content import content_of
 from gateway.images.list_images import list_images
-from gateway.links.check_link import check_link, verify_link
+from gateway.links.check_link import check_link, steps_of_link, verify_link
 from gateway.links.check_links import check_links
 from gateway.links.find_picture import LinkedPicture
 from gateway.problems import DOCUMENTED
@@ -123,7 +123,7 @@ The picture is made when the link is first used."""
     image = await gateway.image(caller, image_id)
     body = await json_body(request, LinkRequest)
     settings = gateway.settings
-    text = linked(body.processing, settings)
+    text = steps_of_link(image, linked(body.processing, settings))
     ends = (
         None
         if body.expires_in is None
@@ -161,7 +161,7 @@ The trash, earlier versions and the copies of sources are left out."""
             is_preset=names_preset(body.processing),
         )
         for each in checked:
-            url = gateway.settings.link(each.image.id, text) if each.may_link else None
+            url = gateway.settings.link(each.image.id, each.steps) if each.steps else None
             items.append(LinkedImage(image=await image_resource(gateway, each.image), url=url))
             # Signing can take most of a millisecond. This lets other requests run in between.
             await asyncio.sleep(0)

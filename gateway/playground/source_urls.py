@@ -22,6 +22,7 @@ from common.dialects.svg_output import only_scales, rasterized
 from common.dialects.url_parser import UrlParser
 from common.domain.delivery import link
 from common.domain.images.image import Upload
+from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import DIGEST_MARK, PREFIX, Source, path_in
 from common.domain.steps import Redact, Watermark
@@ -57,7 +58,9 @@ class TargetPicture:
     @classmethod
     def of(cls, original: Original, processing: Processing, *, picks_format: bool) -> TargetPicture:
         # The parser adds the rules for turning a vector image into pixels, so the target needs the same rules.
-        to_render = rasterized(processing) if original.kind.is_drawn else processing
+        to_render = at_focus(processing, original.focus, original.kind, original.size)
+        if original.kind.is_drawn:
+            to_render = rasterized(to_render)
         return cls(original, processing, canonical(to_render, original, picks_format=picks_format), picks_format)
 
 

@@ -10,6 +10,7 @@ from uuid import uuid4
 
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.link import parse_link_steps
+from common.domain.images.focus_followers import steps_for
 from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Lane
@@ -67,7 +68,7 @@ class Previews:
 
         async def work(_: None) -> tuple[Processing, Render]:
             chosen = await self._in_format(caller, upload, processing, client.accept)
-            return chosen, await self._render(caller, upload, chosen)
+            return chosen, await self._render(caller, upload, steps_for(upload, chosen))
 
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
             steps, (reply, _, key, _) = await waiting.wait_for(Coalescer(work, cancel_abandoned=True), None)

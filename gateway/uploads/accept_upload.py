@@ -17,8 +17,9 @@ from common.domain.images.rendition import Measured
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Lane
 from common.domain.processings.cost import MarkSizes
+from common.domain.processings.focus import at_focus
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
-from common.domain.processings.processing import Processing
+from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Resize
 from common.domain.visibility.missed_areas import check_areas
 from common.errors import InvalidProcessing, UnsupportedMedia, too_large
@@ -176,6 +177,9 @@ def _checked_image(
         for name, processing in renditions.items()
     }
 
+    followers = {name: each.canonical for name, each in renditions.items() if each.follows_focus}
+    renditions = {name: at_focus(each, options.labels.focus, header.kind, size) for name, each in renditions.items()}
+
     def checked_sizes(processings: Iterable[Processing]) -> dict[str, int]:
         # Two names for the same processing share a rendition.
         return {
@@ -190,6 +194,7 @@ def _checked_image(
             raise
         # The client didn't choose these steps, so a picture that they can't enlarge within the limits keeps its size.
         expected_sizes = checked_sizes(map(_without_enlarging, renditions.values()))
+        followers = {name: _without_enlarging(parse(text)).canonical for name, text in followers.items()}
     for name, processing in renditions.items():
         if name in options.sent_names:
             check_areas(processing, header.kind, size)
@@ -213,6 +218,7 @@ def _checked_image(
         request_id=request.request_id,
         traceparent=traceparent(),
         names=names,
+        followers=followers,
         key_state=holding(options.key),
         copy=options.copy,
         embedded=None if header.has_metadata else NOTHING_EMBEDDED,

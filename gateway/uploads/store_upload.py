@@ -192,6 +192,8 @@ def _fingerprint(image: Image, options: UploadOptions) -> str:
     parts = [image.sha256, image.filename, DEFAULT if options.is_default else image.processing, image.priority]
     if image.names:
         parts.append(json.dumps(image.names))
+    if image.followers and not options.is_default:
+        parts.append(json.dumps({"followers": image.followers}))
     if image.tags or image.metadata or image.key:
         parts.append(json.dumps([sorted(image.tags), image.metadata, image.key], sort_keys=True))
     if image.key and options.replace:

@@ -17,7 +17,6 @@ from common.domain.images.change import Change
 from common.domain.images.image import OriginCopy, Priority
 from common.domain.images.key_state import Awaits
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
-from common.domain.images.step_losses import next_steps
 from common.domain.jobs import abilities
 from common.domain.processings.processing import parse
 from common.errors import Archived, PictureRefused, Unavailable
@@ -200,7 +199,7 @@ async def test_a_redaction_just_before_a_commands_write_stays(world, command, mo
     monkeypatch.setattr("cli.pictures.renditions.plans.remake_rendition", redact_first)
     await world.apply(UPDATE if command == "update" else RemakeAll("thumb", datetime.now(UTC), RENDITIONS))
 
-    assert next_steps((await world.images.get(image.id)).named()["thumb"], "thumb") == parse(REDACTED).canonical
+    assert (await world.images.get(image.id)).named()["thumb"].next_steps("thumb") == parse(REDACTED).canonical
 
 
 async def test_commands_mind_the_content_that_a_moved_first_name_has_left(world):

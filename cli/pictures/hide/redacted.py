@@ -21,7 +21,7 @@ def kept_renditions(image: Image, redacted: RedactedPicture) -> dict[str, str]:
     renditions = image["renditions"]
     names = sorted(renditions, key=lambda name: name != image["rendition"])
     return {
-        name: renditions[name]["processing"]
+        name: renditions[name]["focus_processing"] or renditions[name]["processing"]
         for name in names
         if not why_rendition_is_lost(image, renditions[name], redacted)
     }

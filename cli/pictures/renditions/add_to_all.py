@@ -9,6 +9,7 @@ from typing import Literal
 
 from cli.pictures.renditions.report import FAILED_REPLACEMENT
 from cli.pictures.renditions.selection import Selection
+from common.domain.images.focus_followers import text_for
 from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
 from common.domain.images.step_losses import loss_from
@@ -92,7 +93,7 @@ async def add_to_all(
 
     async def add_to_image(image: Image) -> Outcome:
         """Adds the rendition to one image. An error that concerns only this image is logged, and not raised."""
-        if image.names.get(name) == steps.canonical:
+        if image.followers.get(name, image.names.get(name)) == steps.canonical:
             return "already_present"
         with about(image):  # names the image in the log
             try:
@@ -122,6 +123,7 @@ async def add_to_all(
 def _reason_to_skip(image: Image, name: str, steps: Processing, *, force: bool) -> str | None:
     if is_failed_replacement(image):
         return FAILED_REPLACEMENT
-    is_further_name = name not in image.named() and any(each.processing == steps.canonical for each in image.renditions)
+    text = text_for(image, steps)
+    is_further_name = name not in image.named() and any(each.processing == text for each in image.renditions)
     loss = None if force or is_further_name else loss_from(image, name, steps)
     return f"{loss}; --force includes it" if loss else None

@@ -17,10 +17,11 @@ from cli.pictures.renditions.report import FAILED_REPLACEMENT, GroupCounts, Repo
 from cli.pictures.renditions.run_tasks import TaskRunner, in_background
 from cli.pictures.renditions.selection import Selection
 from cli.pictures.renditions.task import ImageChanged, Task
+from common.domain.images.focus_followers import awaits_steps, text_for
 from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
 from common.domain.images.rendition import Rendition
-from common.domain.images.step_losses import content_left_by, loss_from, next_steps
+from common.domain.images.step_losses import content_left_by, loss_from
 from common.domain.processings.processing import Processing, parse
 from common.domain.visibility.missed_areas import check_new_areas
 from common.ports import Ports
@@ -58,10 +59,10 @@ class Update:
             _report_skip(report, image, self.name, reason)
         else:
             start = partial(self._start, ports, image.id)
-            yield Task(image=image, old=old, name=self.name, processing=self.steps.canonical, start=start)
+            yield Task(image=image, old=old, name=self.name, processing=text_for(image, self.steps), start=start)
 
     def _is_done(self, image: Image, old: Rendition) -> bool:
-        has_new_picture = old.result is not None and old.processing == self.steps.canonical
+        has_new_picture = old.result is not None and old.processing == old.next_steps(self.name)
         return has_new_picture and self._has_or_awaits_steps(image, old)
 
     def _has_or_awaits_steps(self, image: Image, old: Rendition) -> bool:
@@ -70,7 +71,7 @@ class Update:
         That isn't enough if the name was once the image's first, and the image itself still shows the older picture
         (`content_left_by`). A remake must then replace that picture too.
         """
-        return next_steps(old, self.name) == self.steps.canonical and not content_left_by(image, self.name)
+        return awaits_steps(image, self.name, self.steps) and not content_left_by(image, self.name)
 
     def _reason_to_skip(self, image: Image) -> str | None:
         """Returns what the image would lose with the new steps, unless the user accepts any loss."""
@@ -122,7 +123,7 @@ class RemakeAll:
                 _report_skip(report, image, name, reason)
             else:
                 start = partial(self._start, ports, image.id, name, old)
-                yield Task(image=image, old=old, name=name, processing=next_steps(old, name), start=start)
+                yield Task(image=image, old=old, name=name, processing=old.next_steps(name), start=start)
 
     def _renditions(self, image: Image) -> list[tuple[str, Rendition]]:
         """Returns the renditions to remake, with their names. A rendition with several names is returned once."""
@@ -138,7 +139,7 @@ class RemakeAll:
             return None
         if parse(old.processing, keeps_unknown=True).hides_faces:
             return "it has redact:faces"  # the detector may miss a face that it found before
-        return loss_from(image, name, parse(next_steps(old, name), keeps_unknown=True))
+        return loss_from(image, name, parse(old.next_steps(name), keeps_unknown=True))
 
     async def _start(self, ports: Ports, image_id: UUID, name: str, old: Rendition) -> None:
         """Queues the remake, unless somebody has changed the rendition meanwhile. A remake would undo that change."""

@@ -109,7 +109,9 @@ def _resize_parameters(step: Resize, has_focus: bool) -> Parameters:
         return box | ({"fit": "max"} if step.down else {})
     if step.zoom:
         return box | {"fit": "facearea", "facepad": plain(step.zoom)}
-    return box | {"fit": "min" if step.down else "crop"} | _crop_parameters(step.focus, has_focus)
+    # Without a position, a URL's crop follows the focus.
+    position = {} if step.follows_focus else _crop_parameters(step.focus, has_focus)
+    return box | {"fit": "min" if step.down else "crop"} | position
 
 
 def _crop_parameters(focus: Point | None, has_focus: bool) -> Parameters:

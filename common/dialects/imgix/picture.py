@@ -27,6 +27,7 @@ from common.dialects.imgix.unsupported import refuse_unsupported
 from common.dialects.notes import IgnoredUse, Note
 from common.dialects.stored_orientation import as_stored, turned_back
 from common.dialects.watermarks import Mark
+from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import MAX_STEPS, Processing
 from common.domain.steps import Hidden, Recolor, Step, Trim
 from common.domain.visibility.hiding import hidden_by
@@ -75,6 +76,9 @@ class Picture:
 
     def _steps_for(self, original: Original) -> tuple[Step, ...]:
         leading = Processing(steps=(*self.background_removal, *self.preset.steps))
+        if not self.url_hides_area:
+            # The source's default `steps` may hide an area after a preset's crop. Its protections follow that crop.
+            leading = at_focus(leading, original.focus, original.kind, original.size)
         layout = self.layout
         if original.kind.is_drawn:
             # A vector is sharp at any size, so it may always be enlarged.

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from common.domain.images import key_moves
+from common.domain.images.focus_followers import Room
 from common.domain.images.image import Image, Upload
 from common.domain.images.key_state import EarlierVersion
 from common.domain.images.label_checks import check_window, checked_metadata, compact
@@ -24,7 +25,7 @@ class Change:
     `key` counts only with `sets_key`, because None removes it. `trashed`: None leaves that as it is.
     `versions`: the image must have one of them; None means any. `is_readable`: a worker has read the image's file.
     `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
-    `is_takedown`: even a source's copy goes to the trash.
+    `is_takedown`: even a source's copy goes to the trash. `room`: the limits for crops that follow a new focus.
     """
 
     filename: str | None = None
@@ -36,6 +37,7 @@ class Change:
     is_readable: bool = False
     overwrites: bool = False
     is_takedown: bool = False
+    room: Room = field(default_factory=Room)
 
     @property
     def may_change_key(self) -> bool:

@@ -123,6 +123,7 @@ class Upload(Original, Labels):
     Attributes:
         names: The processing of each name, in the order in which the names were given. If there are none, `default`
             means the first rendition.
+        followers: The steps with `fill:focus`, for each name that was asked for so. See focus_followers.py.
         replaces: The image that had the key when this one was accepted. It is this image's own id if a source's new
             bytes found the key free.
         own_version, changed_at: The count and the time of changes that concern no rendition, such as new labels.
@@ -131,6 +132,7 @@ class Upload(Original, Labels):
     """
 
     names: dict[str, str] = field(default_factory=dict, hash=False)
+    followers: dict[str, str] = field(default_factory=dict, hash=False)
     key_state: KeyState = UNKEYED
     replaces: UUID | None = None
     own_version: int = field(default=0, compare=False)
@@ -171,7 +173,8 @@ class Upload(Original, Labels):
         """Returns the fields that `for_pictures` empties, with their empty values."""
         empty = Labels(focus=self.focus)
         embedded = None if self.embedded is None else NOTHING_EMBEDDED
-        return {"names": {}, "embedded": embedded, **{name: getattr(empty, name) for name in LABEL_NAMES}}
+        labels = {name: getattr(empty, name) for name in LABEL_NAMES}
+        return {"names": {}, "followers": {}, "embedded": embedded, **labels}
 
 
 _ORIGINAL_FIELDS = tuple(each.name for each in fields(Original))
@@ -308,7 +311,7 @@ class Image(Upload):
 
     def abridged(self) -> Self:
         """Returns the image with only its first rendition and no names. The rest can take half a megabyte."""
-        return replace(self, names={}, renditions=self.renditions[:1], is_abridged=True)
+        return replace(self, names={}, followers={}, renditions=self.renditions[:1], is_abridged=True)
 
     def named(self) -> dict[str, Rendition]:
         """Returns the renditions by their names."""

@@ -50,7 +50,7 @@ class ImageEdit:
         self._priority = priority
         self._created_at = created_at
         self.now = now
-        self._queued_id: UUID | None = None
+        self._queued_ids: list[UUID] = []
         self.events: list[tuple[EventType, UUID]] = []
         self.more_bytes = 0
         self.deleted: set[UUID] = set()
@@ -69,8 +69,14 @@ class ImageEdit:
 
     @property
     def queued(self) -> Job | None:
-        """The job that needs a message, if any."""
-        return self.jobs.get(self._queued_id) if self._queued_id else None
+        """The job that was queued last, if any."""
+        return next(reversed(self.all_queued), None)
+
+    @property
+    def all_queued(self) -> list[Job]:
+        """The jobs that need a message."""
+        jobs = [self.jobs.get(job_id) for job_id in dict.fromkeys(self._queued_ids)]
+        return [job for job in jobs if job and job.state]
 
     @property
     def renditions(self) -> dict[UUID, Rendition]:
@@ -136,6 +142,11 @@ class ImageEdit:
         self.jobs[job.id] = replace(job, state=None, fence=1)
         self.change_upload(self.upload)  # raises the image's version
 
+    def add_job(self, requested: Rendition, priority: Priority) -> None:
+        """Adds a rendition that has yet to be made."""
+        self.jobs[requested.id] = new_job(self.upload, requested, priority, self.now)
+        self._queued_ids.append(requested.id)
+
     def put(self, rendition: Rendition) -> None:
         """Replaces the rendition that has this id, and leaves its version and time as they are given."""
         job = self.jobs[rendition.id]
@@ -162,6 +173,16 @@ class ImageEdit:
         with self._invalidating_paths():
             self.change_upload(replace(self.upload, names=names))
 
+    def set_follower(self, name: str, steps: str | None) -> None:
+        """Remembers the name's steps with `fill:focus`. With None, the name doesn't follow the focus."""
+        followers = dict(self.upload.followers)
+        if steps:
+            followers[name] = steps
+        else:
+            followers.pop(name, None)
+        if followers != self.upload.followers:
+            self.change_upload(replace(self.upload, followers=followers))
+
     def queue(self, rendition: Rendition) -> None:
         """Changes the rendition, and queues its job for a fresh series of attempts.
 
@@ -172,7 +193,7 @@ class ImageEdit:
             self.change(replace(rendition, attempts=0, remake_failure=None, delay=None))
         job = self.jobs[rendition.id]
         self.jobs[job.id] = replace(job, state=JobState.OFFERED, fence=job.fence + 1, outages=0, crashes=0)
-        self._queued_id = job.id
+        self._queued_ids.append(job.id)
 
     @contextmanager
     def _invalidating_paths(self) -> Iterator[None]:
@@ -274,6 +295,7 @@ def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
 
     cancel_remake_of(edit, name)
     edit.set_name(name, None)
+    edit.set_follower(name, None)
     is_still_needed = rendition.is_first or edit.names_of(rendition)
     if not is_still_needed:
         may_free = rendition.result is None or rendition.processing == freeable

@@ -104,10 +104,11 @@ def _restart_with_new_steps(edit: ImageEdit, rendition: Rendition, name: str, re
     if has_other_names or edit.with_processing(requested.processing):
         return
     edit.set_name(name, requested.processing)
-    _restart(edit, replace(rendition, expected_bytes=requested.expected_bytes), requested.processing)
+    restart(edit, replace(rendition, expected_bytes=requested.expected_bytes), requested.processing)
 
 
-def _restart(edit: ImageEdit, rendition: Rendition, steps: str) -> None:
+def restart(edit: ImageEdit, rendition: Rendition, steps: str) -> None:
+    """Queues a rendition that has no picture with other steps."""
     edit.queue(replace(rendition, processing=steps, status=ImageStatus.QUEUED, failure=None, is_legacy=False))
 
 
@@ -145,7 +146,7 @@ def request_content(edit: ImageEdit, name: str, priority: Priority) -> None:
     elif rendition.result is None and not edit.names_of(edit.first):
         # Neither rendition has a picture, and no name needs the first one's steps, so the first one takes over.
         edit.drop(rendition)
-        _restart(edit, edit.first, rendition.processing)
+        restart(edit, edit.first, rendition.processing)
 
 
 def _check_no_other_remake(edit: ImageEdit, rendition: Rendition, name: str) -> None:

@@ -266,6 +266,10 @@ class Rendition:
             return False
         return self.remake.name == name or not self.awaits_new_steps
 
+    def next_steps(self, name: str) -> str:
+        """Returns the steps that this name has once its remake, if any, has ended."""
+        return self.remake.processing if self.remake and self.is_remaking(name) else self.processing
+
     @property
     def is_first(self) -> bool:
         """Whether this is the first rendition that the upload asked for, which has the image's id."""

@@ -1,5 +1,6 @@
 """What a picture would lose if its name got new steps."""
 
+from common.domain.images.focus_followers import text_for
 from common.domain.images.image import Image
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import Processing, parse
@@ -15,11 +16,12 @@ def loss_from(image: Image, name: str, new: Processing) -> str | None:
     """
     if (old := image.named().get(name)) is None:
         return loss_from_new_name(image)
-    loss = _loss(next_steps(old, name), new)
+    new = parse(text_for(image, new), keeps_unknown=True) if new.follows_focus else new
+    loss = _loss(old.next_steps(name), new)
     if loss:
         return loss
     content = content_left_by(image, name)
-    return _loss(next_steps(content, name), new) if content else None
+    return _loss(content.next_steps(name), new) if content else None
 
 
 def loss_from_new_name(image: Image) -> str | None:
@@ -67,10 +69,6 @@ def _lost_view(old: Processing, new: Processing) -> str | None:
 
 def _rotations(processing: Processing) -> list[int]:
     return [step.degrees for step in processing.steps if isinstance(step, Rotate)]
-
-
-def next_steps(rendition: Rendition, name: str) -> str:
-    return rendition.remake.processing if rendition.remake and rendition.is_remaking(name) else rendition.processing
 
 
 def _own_crops(steps: Processing) -> set[object]:

@@ -119,6 +119,11 @@ class Processing:
         """How long the canonical text may be."""
         return MAX_WITH_TEXTS if any(step.takes_text for step in self.steps) else MAX_TEXT
 
+    @cached_property
+    def follows_focus(self) -> bool:
+        """Whether a step is `fill:focus`. No worker gets such a processing: see focus.py."""
+        return any(map(follows_focus, self.steps))
+
     @property
     def needs_colours(self) -> bool:
         """Whether the original must be decoded in colour.
@@ -243,6 +248,29 @@ def _crops_by_content(step: Step) -> bool:
     return isinstance(step, Resize) and step.crops_by_content
 
 
+def follows_focus(step: Step) -> bool:
+    return isinstance(step, Resize) and step.follows_focus
+
+
+def check_focus_may_move(processing: Processing) -> None:
+    """Raises InvalidProcessing if a `fill:focus` can't know where the focus is, or could uncover an area by moving."""
+    for index, step in enumerate(processing.steps):
+        if not follows_focus(step):
+            continue
+        if any(later.hides is Hidden.AREA for later in processing.steps[index + 1 :]):
+            raise InvalidProcessing(
+                "can't come before a hidden area, because a new focus would uncover that. "
+                "Put redact first, or write the point, as in fill:0.3x0.7.",
+                step=step.canonical,
+            )
+        if any(isinstance(earlier, Trim) or _crops_by_content(earlier) for earlier in processing.steps[:index]):
+            raise InvalidProcessing(
+                "can't follow a trim or an automatic crop, after which the focus could be anywhere. "
+                "Use fill:auto, or write a point, as in fill:0.3x0.7.",
+                step=step.canonical,
+            )
+
+
 def split(text: str) -> list[str]:
     """Splits a processing's text into its steps. Quoted texts are encoded first, because they may contain `|`.
 
@@ -288,6 +316,7 @@ def parse(text: str, *, keeps_unknown: bool = False) -> Processing:
     if len(processing.marks) > MAX_MARKS:
         raise InvalidProcessing(f"a processing may have {MAX_MARKS} different marks.", step="watermark")
     _check_canonical_length(processing)
+    check_focus_may_move(processing)
     return processing.with_faces_first()
 
 
@@ -356,8 +385,8 @@ def _check_svg_stands_alone(processing: Processing) -> None:
 def _check_canonical_length(processing: Processing) -> None:
     """Checks that the canonical text is within the length limit too, because that is the text that workers parse.
 
-    Three kinds of step can grow when they become canonical: texts are encoded, a mark's id gets hyphens, and a plugin's
-    step gets its defaults. Room is also kept for output steps, which `format:auto` may add later.
+    Some steps grow when they become canonical: texts are encoded, a mark's id gets hyphens, and a plugin's step gets
+    its defaults. Room is also kept for output steps, which `format:auto` may add later.
     """
     has_texts = processing.max_text > MAX_TEXT
     has_marks = any(isinstance(step, Watermark) for step in processing.steps)

@@ -153,7 +153,9 @@ def read_focus(text: str) -> Point | None:
     try:
         return read_position(text, "fill")
     except InvalidProcessing as error:
-        raise InvalidProcessing(f"{error.detail} Or use auto, which finds the subject, face or faces.") from None
+        raise InvalidProcessing(
+            f"{error.detail} Or use focus, which is the image's own, auto, which finds the subject, face or faces."
+        ) from None
 
 
 def position_text(point: Point) -> str:

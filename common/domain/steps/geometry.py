@@ -47,6 +47,7 @@ class Resize(Step):
         focus: The point that `fill` keeps as near to the middle as possible, or None if the step `crops_by_content`.
         zoom: Set for `fill:face`. The crop's shorter side is this many times the face's side.
         keeps_faces: True for `fill:faces`.
+        follows_focus: True for `fill:focus`, until processings/focus.py has put the image's point in its place.
         down: Whether the picture is never enlarged.
     """
 
@@ -65,6 +66,7 @@ class Resize(Step):
     focus: Point | None = CENTER
     zoom: Decimal | None = None
     keeps_faces: bool = False
+    follows_focus: bool = False
     down: bool = False
 
     @classmethod
@@ -92,6 +94,8 @@ class Resize(Step):
                 return cls(width=width, height=height, fit=Fit.FILL, focus=None, zoom=_read_zoom(zoom), down=down)
             case ["fill", "faces"]:
                 return cls(width=width, height=height, fit=Fit.FILL, focus=None, keeps_faces=True, down=down)
+            case ["fill", "focus"]:
+                return cls(width=width, height=height, fit=Fit.FILL, follows_focus=True, down=down)
             case ["fill", focus]:
                 return cls(width=width, height=height, fit=Fit.FILL, focus=read_focus(focus), down=down)
         raise InvalidProcessing(
@@ -117,6 +121,8 @@ class Resize(Step):
             return ["face"] if self.zoom == DEFAULT_ZOOM else ["face", plain(self.zoom)]
         if self.keeps_faces:
             return ["faces"]
+        if self.follows_focus:
+            return ["focus"]
         if self.focus is None:
             return ["auto"]
         return [] if self.focus == CENTER else [position_text(self.focus)]

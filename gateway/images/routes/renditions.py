@@ -86,7 +86,7 @@ one that failed is tried again.
     rendition, applied = await _awaited(request, gateway, caller, rendition, name, for_remake=is_remaking)
     if is_remaking and (failure := rendition.failure or rendition.remake_failure):
         raise processing_failed(failure.code, failure.detail)
-    return _as_json(gateway, rendition, name, applied, status)
+    return await _as_json(gateway, caller, rendition, name, applied, status)
 
 
 async def read_rendition(
@@ -99,7 +99,7 @@ async def read_rendition(
         request, gateway, caller, rendition, name, for_remake=as_json and rendition.is_remaking(name)
     )
     if as_json:
-        return _as_json(gateway, rendition, name, applied)
+        return await _as_json(gateway, caller, rendition, name, applied)
     return await result_response(request, gateway, caller, content_of(rendition), NEGOTIATED | applied, image_id, name)
 
 
@@ -128,9 +128,11 @@ async def _awaited(
     return await awaited(request, gateway, caller.payer, rendition, read)
 
 
-def _as_json(gateway: Gateway, rendition: Rendition, name: str, headers: dict[str, str], status: int = 200) -> Response:
+async def _as_json(
+    gateway: Gateway, caller: Principal, rendition: Rendition, name: str, headers: dict[str, str], status: int = 200
+) -> Response:
     if not _is_settled(name, rendition):
         headers = {**headers, "Retry-After": "1"}
-    return json_response(
-        RenditionResource.of(rendition, name, partial(addresses, gateway)), {**NEGOTIATED, **headers}, status
-    )
+    image = await gateway.whole_image(caller, rendition.image_id)
+    resource = RenditionResource.of(image, rendition, name, partial(addresses, gateway))
+    return json_response(resource, {**NEGOTIATED, **headers}, status)

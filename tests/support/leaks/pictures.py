@@ -54,6 +54,7 @@ def area_steps(area: Area) -> tuple[str, ...]:
         f"rotate:90|redact:{turned}:000000",
         f"crop:180x140+30+10|redact:{cropped}:000000",
         f"resize:{HEIGHT}x{HEIGHT}:fill|redact:{squared}:000000",
+        f"redact:{area}:000000|resize:{HEIGHT}x{HEIGHT}:fill:focus",
     )
 
 

@@ -15,6 +15,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps, follow
 from common.adapters.sql.images.change_steps import ChangeSteps, LockedImage
 from common.adapters.sql.images.earlier_versions import move_versions, restore_versions, trash_versions
+from common.adapters.sql.images.focus_followers import queue_followers
 from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.image_keys import (
     leave_without_key,
@@ -31,6 +32,7 @@ from common.adapters.sql.sources.pins import is_pinned
 from common.domain.images import hidden_files, key_moves
 from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage
+from common.domain.images.focus_followers import must_follow
 from common.domain.images.image import Image, Upload
 from common.errors import InvalidParameter, PreconditionFailed
 from common.ports.image_store import ChangedImage
@@ -74,7 +76,7 @@ class ImageChanger:
                 return await mark_rows_deleted(db, connection, is_chosen, due_in)
 
     def _try_change_alone(self, image_id: UUID, owner: str | None, change: Change) -> Steps[ChangedImage | None]:
-        """Makes the usual change, which concerns no other image. For any other, it writes nothing and returns None."""
+        """Makes the usual change, which concerns no other image and no job. Else it writes nothing and returns None."""
         locked = yield from self._steps.lock(image_id, owner, with_keys=change.may_concern_versions, new_key=change.key)
         if locked is None or (change.may_concern_versions and not locked.holds_keys):
             return None
@@ -85,6 +87,8 @@ class ImageChanger:
             return None  # a script that raises loses its connection
         if changed is None:
             return ChangedImage(image, [], before=image)
+        if must_follow(image, changed):
+            return None
         if change.may_concern_versions and (yield from self._steps.concerns_others(image, changed)):
             return None
         stored = yield from self._steps.store(image, changed)
@@ -136,9 +140,14 @@ class ImageChanger:
             affected += await withdraw_losers(db, connection, image, image.key)
         affected += await _take_versions_along(db, connection, image, changed)
         stored = await follow(connection, self._steps.store(image, changed))
+        queued = []
+        if must_follow(image, stored):
+            edit = await queue_followers(db, connection, image.id, change.room)
+            stored = edit.image
+            queued = edit.all_queued
         # A withdrawn replacement changes twice: it becomes an earlier version, and then follows the image.
         latest = {each.id: each for each in affected}
-        return ChangedImage(stored, list(latest.values()), before=image, replaced_id=replaced_id)
+        return ChangedImage(stored, list(latest.values()), before=image, replaced_id=replaced_id, queued=queued)
 
 
 async def _take_versions_along(db: Database, connection: AsyncConnection, image: Image, changed: Image) -> list[Image]:

@@ -29,7 +29,7 @@ from common.domain.images.rendition import (
 )
 from common.domain.jobs.job import AttemptError, Check, Job, JobState
 
-_CONVERTED = ("names", "tags", "frames", "embedded")
+_CONVERTED = ("names", "followers", "tags", "frames", "embedded")
 # The fields whose columns have the same name and need no conversion.
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name in IMAGES.c and name not in _CONVERTED]
 _OF_RENDITION = [field.name for field in fields(Rendition) if field.name in RENDITIONS.c and field.name != "asked_by"]
@@ -45,6 +45,7 @@ def to_upload(row: Row) -> Upload:
         frames=row["frames"] or 0,
         duration=None if row["duration_ms"] is None else row["duration_ms"] / 1000,
         names=json.loads(row["names"]) if row["names"] else {},
+        followers=json.loads(row["followers"]) if row["followers"] else {},
         tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
         metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
         focus=None if row["focus_x"] is None else (row["focus_x"], row["focus_y"]),
@@ -131,6 +132,7 @@ def new_image_row(image: Image) -> dict[str, Any]:
         "is_original_only": image.first is None,
         "by_source": image.is_copy,
         "names": names_column(image.names),
+        "followers": names_column(image.followers),
         **key_fields(image.key_state),
         **label_columns(image),
         **copy_columns(image.copy),

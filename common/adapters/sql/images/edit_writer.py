@@ -17,7 +17,7 @@ from common.adapters.sql.images.conversions import (
     scheduling_columns,
 )
 from common.adapters.sql.images.deletions import deletion_rows, inserting_deletions
-from common.adapters.sql.images.rows import telling_jobs
+from common.adapters.sql.images.rows import inserting_renditions, new_rendition_rows, telling_jobs
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, RETIRED_RESULTS
 from common.adapters.sql.jobs.scheduler import OF_LANE, lane_name, new_turn
 from common.adapters.sql.jobs.states import IS_READY, JOB_ID, NO_ERRORS, NO_JOB, NOT_QUARANTINED, OF_IMAGE
@@ -40,6 +40,7 @@ class EditWriter:
     def __init__(self, db: Database) -> None:
         self._db = db
         self._adding = db.prepared(insert(RENDITIONS).inline())
+        self._adding_job = db.prepared(inserting_renditions(db))
         self._removing = db.prepared(delete(RENDITIONS).where(_C.id == JOB_ID))
         self._deleting = db.prepared(inserting_deletions(db))
         self._retiring = db.prepared(insert(RETIRED_RESULTS).inline().values(retired_at=db.current_time()))
@@ -61,11 +62,15 @@ class EditWriter:
         """Removes, changes and adds in this order, because an image never has two rows with the same processing."""
         yield from self._removals(edit)
 
+        queued_ids = {job.id for job in edit.all_queued}
         for job in edit.jobs.values():
             old = edit.before.get(job.id)
-            if old is None:
+            if old is None and job.id in queued_ids:
+                [row] = new_rendition_rows(self._db, [job], edit.upload.own_version, due_in)
+                yield self._adding_job, row
+            elif old is None:
                 yield self._adding, _columns(job) | NO_JOB | {"by_source": False, "reserved_bytes": 0, "cost": 0}
-            elif job is edit.queued:
+            elif job.id in queued_ids:
                 yield self._queueing, _changes(old, job) | self._scheduling(job, edit.upload.own_version, due_in)
             elif job is not old:
                 yield self._change(old, job)
@@ -124,6 +129,8 @@ def _image_changes(edit: ImageEdit) -> dict[str, Any]:
     changes: dict[str, Any] = {"version": new.own_version}
     if list(new.names.items()) != list(old.names.items()):
         changes["names"] = names_column(new.names)
+    if new.followers != old.followers:
+        changes["followers"] = names_column(new.followers)
     if new.changed_at != old.changed_at:
         changes["updated_at"] = new.changed_at
     if new.kept_placeholder and new.kept_placeholder != old.kept_placeholder:

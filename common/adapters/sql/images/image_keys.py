@@ -30,6 +30,7 @@ from common.adapters.sql.images.conversions import (
     to_upload,
 )
 from common.adapters.sql.images.earlier_versions import read_versions
+from common.adapters.sql.images.focus_followers import queue_followers
 from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.joint_status import joint_status_is
@@ -42,6 +43,7 @@ from common.adapters.sql.sources.findings import record_finding, this_moment
 from common.adapters.sql.sources.pins import IS_PINNED, is_in_use, is_pinned
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.images import image_keys
+from common.domain.images.focus_followers import Room, must_follow
 from common.domain.images.image import Image, Upload
 from common.domain.images.key_request import KeyRequest
 from common.domain.images.key_state import Awaits, Holds, Superseded, key_fields
@@ -389,8 +391,10 @@ async def _pass_key(
         if not image.is_copy:
             changed += await withdraw_failed(db, connection, image.owner, key)
 
-    changed.append(await changed_image(db, connection, image.id, key_fields(Holds(key)) | label_columns(heir)))
-    return changed
+    stored = await changed_image(db, connection, image.id, key_fields(Holds(key)) | label_columns(heir))
+    if must_follow(image, stored):
+        stored = (await queue_followers(db, connection, image.id, Room())).image
+    return [*changed, stored]
 
 
 async def _rank_rivals(

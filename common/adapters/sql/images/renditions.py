@@ -19,6 +19,7 @@ from common.adapters.sql.images.rows import inserting_renditions, new_rendition_
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.job_change import change_jobs_in
 from common.adapters.sql.jobs.states import OF_IMAGE, retrying
+from common.domain.images.focus_followers import follow_focus
 from common.domain.images.image import Original, Upload
 from common.domain.images.image_edit import ImageEdit, check_room, give_name
 from common.domain.images.rendition import Rendition
@@ -52,6 +53,8 @@ class SqlRenditionStore:
         due_in: timedelta,
         max_renditions: int,
         max_stored_bytes: int | None = None,
+        *,
+        focus_steps: str | None = None,
     ) -> Job | None:
         async with self._limiter.slot(new.owner, max_stored_bytes), self._db.transaction() as connection:
             # Whoever adds a rendition to this image, or deletes it, waits here.
@@ -78,6 +81,9 @@ class SqlRenditionStore:
                 rendition_rows = (await connection.execute(LOCKING_RENDITIONS, image)).mappings().all()
                 edit = to_edit(image_row, rendition_rows, new.created_at)
                 give_name(edit, name, edit.renditions[job.id], max_renditions)
+                edit.set_follower(name, focus_steps)
+                if focus_steps:
+                    follow_focus(edit)  # the focus may have changed since the caller read it
                 await self._store_edit(connection, edit, due_in, max_stored_bytes)
         return job
 

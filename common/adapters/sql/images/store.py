@@ -26,6 +26,7 @@ from common.adapters.sql.connections.oldest_snapshot import oldest_snapshot
 from common.adapters.sql.images.changes import ImageChanger
 from common.adapters.sql.images.conversions import new_image_row, to_images, to_joined_job, to_upload
 from common.adapters.sql.images.deletions import PendingDeletions, deletion_rows, inserting_deletions
+from common.adapters.sql.images.focus_followers import queue_followers
 from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.image_keys import (
     confirm_stored,
@@ -50,6 +51,7 @@ from common.domain.diagnosis import Diagnosis
 from common.domain.images import hidden_files
 from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage, Deletion
+from common.domain.images.focus_followers import Room
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey, Image, Upload
 from common.domain.images.key_request import KeyRequest
@@ -247,6 +249,8 @@ class SqlImageStore:
             hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, image.replaces))
         if max_stored_bytes is not None:
             await self._quota.commit(connection, image, max_stored_bytes)
+        if image.followers and image.focus:  # it has the focus of the copy that it displaces
+            image = (await queue_followers(self._db, connection, image.id, Room())).image
         return AddedImage(image, displaced)
 
     async def _lock_image_key(self, connection: AsyncConnection, request: KeyRequest) -> Image | None:

@@ -51,8 +51,9 @@ class ImageRow(SQLModel, table=True):
     request_id: str = Field(sa_type=Text)
     traceparent: str | None = Field(sa_type=Text)
 
-    # The labels. `names`, `tags` and `metadata_json` are JSON, as text: jsonb would reorder their members.
+    # The names and labels. The first four are JSON, as text: jsonb would reorder their members.
     names: str | None = Field(sa_type=Text)
+    followers: str | None = Field(sa_type=Text)
     tags: str | None = Field(sa_type=Text)
     metadata_json: str | None = Field(sa_type=Text)
     focus_x: Decimal | None = Field(sa_column=Column(EXACT_DECIMAL))

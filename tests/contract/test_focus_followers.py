@@ -1,0 +1,217 @@
+"""Named renditions with `fill:focus` follow the image's focus, on both databases."""
+
+import os
+import random
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import pytest
+
+from common.domain.ids import uuid7
+from common.domain.images.change import Change
+from common.domain.images.focus_followers import Room
+from common.domain.images.image import Image, Priority, Upload
+from common.domain.images.key_state import holding
+from common.domain.images.rendition import FailureCode, ImageStatus
+from common.domain.processings.processing import parse
+from common.errors import PictureRefused, QuotaExceeded, RemakePending, TooManyRenditions
+from gateway.images.delete_image import delete_rendition
+from tests.support.shelf import Shelf
+from tests.support.store_image import store_image
+from tests.support.world import ALICE, RENDITIONS, STALE
+
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
+SQUARE = "resize:10x10:fill:focus"
+STRIP = "resize:20x5:fill:focus"
+MIDDLE = "resize:10x10:fill"
+HIDING = "redact:2x2+0+0|resize:10"
+
+
+@pytest.fixture
+def shelf(images, tmp_path):
+    return Shelf(tmp_path, images)
+
+
+def at(steps, point):
+    return parse(steps.replace("focus", point or "center")).canonical
+
+
+async def uploaded(shelf, key=None, **asked):
+    file = shelf.upload
+    names = {name: at(steps, None) for name, steps in asked.items()}
+    facts = ("filename", "content_type", "size_bytes", "sha256", "width", "height", "request_id")
+    upload = Upload(
+        id=uuid7(),
+        owner=ALICE.subject,
+        names=names,
+        followers={name: steps for name, steps in asked.items() if "focus" in steps},
+        key_state=holding(key),
+        **{name: getattr(file, name) for name in facts},
+    )
+    image = Image.new(upload, dict.fromkeys(names.values(), 0), Priority.NORMAL, datetime.now(UTC))
+    return await store_image(shelf.ports, image, file.path, STALE, asks_to_replace=bool(key))
+
+
+async def focus(shelf, image, point, room=None):
+    labels = {"focus": point and tuple(map(Decimal, point.split("x")))}
+    return await shelf.images.change(image.id, None, Change(labels=labels, room=room or Room()))
+
+
+async def test_the_change_of_the_focus_queues_the_remake_and_the_old_picture_stays_meanwhile(shelf):
+    image = await uploaded(shelf, large="resize:30", thumb=SQUARE, fixed="resize:9x9:fill")
+    await shelf.work()
+    old = (await shelf.images.get(image.id)).named()["thumb"]
+
+    changed = await focus(shelf, image, "0.9x0.1")
+
+    assert changed.image == await shelf.images.get(image.id)
+    assert changed.image.named()["thumb"].result == old.result
+    assert [job.task.processing for job in changed.queued] == [at(SQUARE, "0.9x0.1")]
+    await shelf.drain()
+    assert await shelf.steps(image) == {
+        "large": "resize:30",
+        "thumb": at(SQUARE, "0.9x0.1"),
+        "fixed": "resize:9x9:fill",
+    }
+
+
+@pytest.mark.parametrize("is_made", [True, False])
+@pytest.mark.parametrize("other", [SQUARE, MIDDLE, at(SQUARE, "0.9x0.1")])
+async def test_names_that_share_steps_each_get_their_own(shelf, other, is_made):
+    image = await uploaded(shelf, thumb=SQUARE, other=other)
+    if is_made:
+        await shelf.work()
+
+    await focus(shelf, image, "0.9x0.1")
+    await shelf.drain()
+
+    assert await shelf.steps(image) == {"thumb": at(SQUARE, "0.9x0.1"), "other": at(other, "0.9x0.1")}
+    assert (await shelf.images.get(image.id)).status is ImageStatus.COMPLETED
+
+
+async def test_a_request_that_read_the_old_focus_gets_the_new_one(shelf):
+    stale = await shelf.stored()
+    await shelf.add(stale, "remade", "flip")
+    await shelf.work()
+    await focus(shelf, stale, "0.2x0.3")
+
+    await shelf.add(stale, "added", SQUARE)
+    await shelf.remake(stale, "remade", STRIP)
+    await shelf.drain()
+
+    steps = await shelf.steps(stale)
+    assert (steps["added"], steps["remade"]) == (at(SQUARE, "0.2x0.3"), at(STRIP, "0.2x0.3"))
+
+
+async def test_a_new_version_of_the_same_file_follows_the_focus_that_it_inherits(shelf):
+    old = await uploaded(shelf, "a.jpg", thumb=SQUARE)
+    await shelf.work()
+    await focus(shelf, old, "0.2x0.3")
+    await shelf.drain()
+
+    assert (await uploaded(shelf, "a.jpg", thumb=SQUARE)).id == old.id
+    new = await uploaded(shelf, "a.jpg", thumb=SQUARE, strip=STRIP)
+    await shelf.drain()
+
+    assert await shelf.steps(new) == {"thumb": at(SQUARE, "0.2x0.3"), "strip": at(STRIP, "0.2x0.3")}
+
+
+async def test_a_trashed_image_follows_when_it_is_restored(shelf):
+    image = await uploaded(shelf, thumb=SQUARE)
+    await shelf.work()
+    await shelf.images.change(image.id, None, Change(trashed=True))
+
+    assert not (await focus(shelf, image, "0.2x0.3")).queued
+    await shelf.images.change(image.id, None, Change(trashed=False))
+    await shelf.drain()
+
+    assert await shelf.steps(image) == {"thumb": at(SQUARE, "0.2x0.3")}
+
+
+async def test_a_failed_rendition_stays_failed_and_a_retry_has_the_new_point(shelf):
+    shelf.renderer.error = PictureRefused(FailureCode.CORRUPT_IMAGE, "The file is damaged.")
+    image = await uploaded(shelf, thumb=SQUARE)
+    await shelf.drain()
+
+    changed = await focus(shelf, image, "0.2x0.3")
+
+    assert (changed.image.status, changed.image.processing) == (ImageStatus.FAILED, at(SQUARE, "0.2x0.3"))
+
+
+async def test_a_new_focus_uncovers_nothing(shelf):
+    hiding = parse(HIDING).canonical
+    image = await uploaded(shelf, first=HIDING, second=HIDING + "|flip")
+    await shelf.work()
+    # A plain PUT leaves the image's content as it is, and a failed remake leaves the name's picture.
+    await shelf.add(image, "first", SQUARE)
+    await shelf.work()
+    shelf.renderer.error = PictureRefused(FailureCode.TIME_LIMIT, "It took too long.")
+    await shelf.remake(image, "second", STRIP)
+    await shelf.drain()
+    shelf.renderer.error = None
+
+    await focus(shelf, image, "0.2x0.3")
+    await shelf.drain()
+
+    assert await shelf.steps(image) == {"first": at(SQUARE, "0.2x0.3"), "second": hiding + "|flip"}
+    assert (await shelf.images.get(image.id)).processing == hiding
+
+
+async def test_old_pictures_that_have_to_stay_count_against_the_limits(shelf):
+    image = await uploaded(shelf, card=f"{SQUARE}|{parse('text:Café').canonical}")
+    await shelf.work()
+
+    with pytest.raises(QuotaExceeded):
+        await focus(shelf, image, "0.1x0.1", Room(max_stored_bytes=1))
+    for point in ("0.2x0.2", "0.3x0.3"):
+        await focus(shelf, image, point, Room(max_renditions=1))
+        await shelf.drain()
+    with pytest.raises(TooManyRenditions):
+        await focus(shelf, image, "0.4x0.4", Room(max_renditions=1))
+
+    assert (await shelf.images.get(image.id)).focus == (Decimal("0.3"), Decimal("0.3"))
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("FOCUS_SEEDS", "6"))))
+async def test_after_any_history_each_name_has_what_was_last_asked_for(shelf, seed, monkeypatch):
+    monkeypatch.setattr("common.domain.jobs.job.THROTTLED_FROM_FENCE", 1000)
+    dice = random.Random(seed)
+    choices = [SQUARE, SQUARE, STRIP, MIDDLE, at(SQUARE, "0.1x0.1")]
+    asked = {name: dice.choice(choices) for name in "abc"}
+    image = await uploaded(shelf, **asked)
+    point = None
+    policy = replace(RENDITIONS, max_renditions=100)
+
+    async def request():
+        nonlocal point
+        name = dice.choice("abc")
+        steps = dice.choice(choices)
+        match dice.choice(["focus", "focus", "focus", "add", "remake", "delete"]):
+            case "focus":
+                point = dice.choice([None, "0.1x0.1", "0.2x0.2", "0.3x0.3"])
+                await focus(shelf, image, point)
+            case "add":
+                await shelf.add(image, name, steps)
+                asked[name] = steps
+            case "remake":
+                with suppress(RemakePending):
+                    await shelf.remake(image, name, steps, policy=policy)
+                    asked[name] = steps
+            case "delete" if name in asked and name != "a":
+                await shelf.drain()
+                await delete_rendition(shelf.ports, image.id, name, policy)
+                del asked[name]
+
+    for _ in range(15):
+        await request()
+        if dice.random() < 0.3:
+            await shelf.drain()
+    await shelf.drain()
+
+    assert await shelf.steps(image) == {name: at(steps, point) for name, steps in asked.items()}
+    await shelf.an_hour_later()
+    assert shelf.results().keys() == (await shelf.pictures()).keys()
