@@ -1,9 +1,9 @@
 // Adding a size to the opened picture.
 
 import { allowed, service } from "./api.js"
-import { onShow, refresh, save, storedImage } from "./detail-state.js"
+import { mayChangeOpened, onShow, refresh, save, storedImage } from "./detail-state.js"
 import { find, make } from "./dom.js"
-import { aroundFocus } from "./shapes.js"
+import { atFocus } from "./shapes.js"
 import { SizeForm } from "./size-form.js"
 import { hasHiddenArea } from "./typed-hiding.js"
 
@@ -19,12 +19,13 @@ const [opener, place] = ["add-made", "new-made"].map((id) => /** @type {HTMLElem
  */
 async function add(name, steps) {
   const { id } = storedImage()
+  if (!(await mayChangeOpened())) return
   await save(id, ["focus"])
   const image = await service.get(id)
   // The service would give the name to the new size, and the old one would be lost.
   if (Object.hasOwn(image.renditions, name)) throw new Error(`This picture has a size named “${name}”. Choose another name under More options.`)
   const mustStay = hasHiddenArea(steps, (await allowed()).steps)
-  await service.addRendition(id, name, mustStay ? steps : aroundFocus(steps, image.focus))
+  await service.addRendition(id, name, mustStay ? steps : atFocus(steps))
   await refresh(id)
   if (storedImage()?.id !== id) return
   place.replaceChildren()

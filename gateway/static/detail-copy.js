@@ -7,7 +7,7 @@ import { image, onShow, refresh, save } from "./detail-state.js"
 import { blobAddress, button, copy, find, make, say, sayError } from "./dom.js"
 import { NONE_HIDES_ALL, hidingSize, waitingSizes } from "./hiding.js"
 import { settings, user } from "./session.js"
-import { SHAPES, USUAL_WIDTH, aroundFocus, cropOf, effects, isSameShape, isWhole, wholePresets } from "./shapes.js"
+import { SHAPES, USUAL_WIDTH, atFocus, cropOf, effects, isSameShape, isWhole, wholePresets } from "./shapes.js"
 import { snippets } from "./snippets.js"
 import { hasWindow, linkWarning } from "./window.js"
 import { isShownByBrowsers, results } from "./words.js"
@@ -42,7 +42,7 @@ function hidingState({ id, renditions, hides, hiding_renditions }) {
 const usualType = ({ content_type }) => settings.default_outputs[content_type] ?? content_type
 
 function link(of, processing) {
-  const key = `${of.id} ${processing}`
+  const key = `${of.id} ${of.focus} ${processing}`
   const forget = (error) => {
     links.delete(key)
     throw error
@@ -60,7 +60,7 @@ const widestOf = (of, ratio) => Math.max(1, Math.floor(of.width * (ratio ? cropO
 const heightOf = (of, ratio, w) => Math.max(1, Math.round(w / (ratio ?? of.width / of.height)))
 
 function stepsOf(of, ratio, w = Math.min(USUAL_WIDTH, widestOf(of, ratio)), format = "auto") {
-  return aroundFocus(`resize:${ratio ? `${w}x${heightOf(of, ratio, w)}:fill` : w}:down|format:${format}`, of.focus)
+  return `resize:${ratio ? `${w}x${heightOf(of, ratio, w)}:fill:focus` : w}:down|format:${format}`
 }
 
 // The whole picture, or with a ratio its crop around the focus. Each width is made when somebody first asks for it.
@@ -78,12 +78,15 @@ async function shaped(of, path, name, ratio) {
   return { ...alike.find((each) => each.width === width), name, alike, fileUrl: file.url, content_type: `image/${format}` }
 }
 
-// A size that was made, with those that look the same. One that was cropped in the middle is cropped around the focus instead.
+// A size that follows the focus may not be remade yet. One that was cropped in the middle is cropped around the focus instead.
+const focusedSteps = (of, { name, processing }) => of.renditions[name].focus_processing ?? (of.focus ? atFocus(processing) : processing)
+
+// A size that was made, with those that look the same.
 async function made(of, result, ignoresFocus) {
   // In another size, the same area may cover another part.
   if (of.renditions[result.name].hides.length) return { ...result, alike: [result] }
   const focused = async (each) => {
-    const steps = ignoresFocus ? each.processing : aroundFocus(each.processing, of.focus)
+    const steps = ignoresFocus ? each.processing : focusedSteps(of, each)
     return steps === each.processing ? each : { ...each, url: await link(of, steps) }
   }
   const alike = results(of).filter((each) => isShownByBrowsers(each) && isSameShape(each, result) && effects(each) === effects(result))
@@ -134,7 +137,8 @@ async function picturesOf(of) {
     const value = `size ${result.name}`
     const ignoresFocus = () => presetsOnly || user().isReader || value === compared || of.renditions[result.name].hides.length > 0
     const picture = () => made(of, result, ignoresFocus())
-    const steps = async () => (await askedAs(aroundFocus(result.processing, ignoresFocus() ? null : of.focus))) ?? result.processing
+    const followingPreset = async () => presetsOnly && askedAs(of.renditions[result.name].focus_processing)
+    const steps = async () => (await followingPreset()) || ((await askedAs(ignoresFocus() ? result.processing : focusedSteps(of, result))) ?? result.processing)
     return { value, text: `${result.name}, ${result.width} × ${result.height}`, note: STAYS, picture, steps }
   })
   sizes.push(...waiting.map((size) => waitingChoice(of, size)))

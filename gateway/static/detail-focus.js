@@ -1,11 +1,9 @@
 // Clicks and keys on the large picture. They set its focus.
 
 import { allowed } from "./api.js"
-import { recrop } from "./detail-recrop.js"
-import { edit, image, onShow, save, storedImage } from "./detail-state.js"
-import { confirmed, find, make, settled } from "./dom.js"
-import { labelOf } from "./names.js"
-import { user } from "./session.js"
+import { edit, image, mayChangeOpened, onShow, save, storedImage } from "./detail-state.js"
+import { find, make, say, settled } from "./dom.js"
+import { handOverCrops } from "./fixed-crops.js"
 import { MIDDLE, SHAPES, cropOf, within } from "./shapes.js"
 
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }
@@ -13,15 +11,15 @@ const STEP = 0.05
 
 const large = find("large")
 const percent = (part) => `${part * 100}%`
-// By id, the focus that a picture had before the changes that aren't saved yet.
-const unsaved = new Map()
+// The ids of the pictures whose focus isn't saved yet.
+const unsaved = new Set()
 const saveSoon = settled(() => {
-  for (const [id, former] of unsaved) recrop(id, former, save(id, ["focus"]))
+  for (const id of unsaved) save(id, ["focus"])
   unsaved.clear()
 }, 400)
 // The focus that the picture had before the user changed it. Undefined until then.
 let before
-let presetsOnly = false
+let hasFixedPresets = false
 
 const previews = Object.entries(SHAPES).map(([shape, ratio]) => {
   const picture = make("img", { alt: "", draggable: false })
@@ -32,13 +30,13 @@ const previews = Object.entries(SHAPES).map(([shape, ratio]) => {
 })
 
 async function setFocus(focus) {
-  const { id, owner, filename } = image
-  if (before === undefined && owner !== user().id) {
-    const question = `“${filename}” belongs to ${labelOf(owner)}. Change its focus? That moves the crops of their picture.`
-    if (!(await confirmed(question, "Change the focus")) || image?.id !== id) return
+  const words = { question: `Change the focus of “${image.filename}”?`, answer: "Change the focus", effect: "That moves its crops." }
+  if (!(await mayChangeOpened(words))) return
+  if (before === undefined) {
+    before = image.focus ?? null
+    handOverCrops(storedImage()).catch((error) => say(`A size doesn't follow the new focus. ${error.message}`))
   }
-  if (before === undefined) before = image.focus ?? null
-  if (!unsaved.has(id)) unsaved.set(id, storedImage().focus)
+  unsaved.add(image.id)
   edit({ focus })
   saveSoon()
 }
@@ -75,7 +73,8 @@ onShow(async (_, isNew) => {
   if (isNew) before = undefined
   draw()
   if (!isNew) return
-  ;({ presetsOnly } = await allowed().catch(() => ({ presetsOnly })))
+  const { presetsOnly, presets } = await allowed().catch(() => ({ presetsOnly: false }))
+  hasFixedPresets = presetsOnly && !presets.some(({ processing }) => processing.includes(":fill:focus"))
   if (image) draw()
 })
 
@@ -87,7 +86,7 @@ function draw() {
   find("undo-focus").hidden = !before || String(before) === String(focus)
   const [x, y] = (focus ?? MIDDLE).map((part) => Math.round(part * 100))
   const note = focus ? `Crops keep the point ${x} % from the left and ${y} % from the top.` : "Click the picture on what every crop must keep. Until then, crops keep the middle."
-  const text = presetsOnly ? `${note} This service's presets don't follow it.` : note
+  const text = hasFixedPresets ? `${note} This service's presets don't follow it.` : note
   if (find("focus-note").textContent !== text) find("focus-note").textContent = text
   for (const { ratio, picture } of previews) {
     const { left, top, width, height } = cropOf(image, ratio, focus)

@@ -110,6 +110,7 @@ function pointOf({ label }, set, image) {
       /** @type {(start: string, end: string) => number} */
       const side = (start, end) => (own.includes(start) ? 0 : own.includes(end) ? 1 : 0.5)
       point = /^[\d.]+x[\d.]+$/.test(own) ? own.split("x").map(Number) : [side("left", "right"), side("top", "bottom")]
+      if (own === "focus") point = image.focus ?? MIDDLE
       frame.hidden = own === "auto" || own === "face" || own === "faces"
       for (const [name, part] of Object.entries(cropOf(image, Number(width) / Number(height), point))) frame.style[name] = `${part * 100}%`
     },
@@ -167,8 +168,7 @@ export function showControls(list, processing, context, onChange) {
 
     // An area after the crop counts in the crop's pixels, so it would slide off its subject.
     function startAtFocus() {
-      const { focus } = context.image
-      if (focus && !isMoved() && !hasHiddenArea(steps.slice(index + 1).join("|"), context.steps)) values.keep ||= focus.join("x")
+      if (!isMoved() && !hasHiddenArea(steps.slice(index + 1).join("|"), context.steps)) values.keep ||= "focus"
     }
 
     /** @type {(changed: string, value: string) => void} */

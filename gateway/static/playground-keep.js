@@ -1,7 +1,7 @@
 // Keeps the playground's picture among the sizes of its image.
 
 import { service } from "./api.js"
-import { refresh, storedImage } from "./detail-state.js"
+import { mayChangeOpened, refresh, storedImage } from "./detail-state.js"
 import { find } from "./dom.js"
 import { format } from "./words.js"
 
@@ -19,6 +19,7 @@ export function suggestName(type, width, height) {
 async function keep({ image, chosen }) {
   const called = name.value.trim().toLowerCase() || name.placeholder
   if (Object.hasOwn(storedImage().renditions, called)) throw new Error(`This picture has a size named “${called}”. Choose another name, or delete that size first.`)
+  if (!(await mayChangeOpened())) return ""
   await service.addRendition(image.id, called, chosen)
   await refresh(image.id)
   name.value = ""

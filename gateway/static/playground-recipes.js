@@ -2,7 +2,6 @@
 
 import { quoted } from "./playground-steps.js"
 import { user } from "./session.js"
-import { aroundFocus } from "./shapes.js"
 import { title } from "./snippets.js"
 
 /**
@@ -32,8 +31,8 @@ export function recipesFor(image, offer, marks) {
     ...(image.pages ? [["Document preview", "page:1|resize:400|format:webp|quality:80"]] : []),
     ...(image.duration ? [["Poster", "second:1|resize:1280:down|format:webp|quality:80"]] : []),
     ["Avatar", "resize:256x256:fill:face|corners:128|format:webp|quality:80"],
-    ["Responsive hero", `resize:1600x700:fill:${image.focus?.join("x") ?? "auto"}|format:auto|quality:80`],
-    ["Social card", aroundFocus(`resize:1200x630:fill|overlay:000000cc:down:0.4:1|text:${words}:size=6p:weight=bold:lines=3|format:jpeg|quality:80`, image.focus)],
+    ["Responsive hero", `resize:1600x700:fill:${image.focus ? "focus" : "auto"}|format:auto|quality:80`],
+    ["Social card", `resize:1200x630:fill:focus|overlay:000000cc:down:0.4:1|text:${words}:size=6p:weight=bold:lines=3|format:jpeg|quality:80`],
     ["Product on white", "trim|resize:900x900|pad:1000x1000|background:ffffff|format:jpeg|quality:80"],
     ["Screenshot", "resize:1600:down|quality:lossless|format:webp"],
     ["Hide faces", "redact:faces|resize:1200:down|format:webp|quality:80"],

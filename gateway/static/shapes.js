@@ -32,7 +32,5 @@ export function wholePresets(presets) {
   return presets.filter((each) => isWhole(each) && !each.processing.includes("format:tif")).sort((a, b) => side(b) - side(a))
 }
 
-// Lets a crop that names no position keep the focus. After another step, the point would be somewhere else.
-// Don't pass steps that hide an area: it would cover something else if the crop moved.
-export const aroundFocus = (processing, focus) =>
-  focus ? processing.replace(/^(resize:\d+x\d+:fill)(?::center)?(?=:down|\||$)/, `$1:${focus.join("x")}`) : processing
+// Lets a leading crop that names no position follow the focus. The service refuses that before a hidden area.
+export const atFocus = (processing) => processing.replace(/^(resize:\d+x\d+:fill)(?=:down|\||$)/, "$1:focus")

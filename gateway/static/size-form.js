@@ -60,7 +60,7 @@ export class SizeForm {
     const box = height ? `${width}x${height}` : width || 1
     const isCropped = Boolean(width && height)
     const [auto, mark] = [isCropped && this.#automatic.checked && "auto", this.#marks.step]
-    const size = isCropped ? [box, "fill", auto] : [box]
+    const size = isCropped ? [box, "fill", auto || "focus"] : [box]
     const isTyped = Boolean(this.#steps.value.trim())
     this.#plain.disabled = this.#name.required = isTyped
     this.#width.required = !height

@@ -2,11 +2,12 @@
 
 import { service } from "./api.js"
 import { find, make } from "./dom.js"
+import { following } from "./fixed-crops.js"
 import { watchGrayNote } from "./gray-note.js"
 import { user } from "./session.js"
 import { SizeForm } from "./size-form.js"
 
-const USUAL = { large: "resize:1600:down|format:webp", medium: "resize:800:down|format:webp", thumb: "resize:200x200:fill|format:webp" }
+const USUAL = { large: "resize:1600:down|format:webp", medium: "resize:800:down|format:webp", thumb: "resize:200x200:fill:focus|format:webp" }
 const EXAMPLES = ["resize:1200", "resize:400x400:fill:auto|format:webp", "resize:800|grayscale", "format:avif|quality:60|effort:high", "trim|pad:1000x1000"]
 const DEFAULTS = { none: "only the original", "resize:800|grayscale": "one gray picture, 800 pixels wide" }
 
@@ -20,7 +21,7 @@ export async function showSizes() {
   const offered = named.length || presets_only ? named : Object.entries(USUAL)
   const isAllowed = ([, steps]) => (steps.startsWith("@") ? steps.slice(1) in presets : !presets_only)
   const saved = savedSizes()
-  const chosen = Object.fromEntries(saved ? Object.entries(saved).filter(isAllowed) : offered.slice(0, 3))
+  const chosen = Object.fromEntries(saved ? Object.entries(saved).filter(isAllowed).map(([name, steps]) => [name, following(name, steps)]) : offered.slice(0, 3))
   available = { ...Object.fromEntries(offered), ...chosen }
   const list = Object.entries(available).map(([name, steps]) => choice(name, steps, chosen[name] === steps, presets))
   find("sizes").replaceChildren(...list)

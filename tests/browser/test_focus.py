@@ -3,6 +3,7 @@
 import io
 import re
 
+import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
@@ -26,7 +27,7 @@ def test_an_admin_is_asked_before_another_accounts_focus_changes(page, stack):
     question = page.locator("#question")
 
     picture.click()
-    expect(question).to_contain_text(re.compile(f"belongs to .*{image['owner'][:8]}"))
+    expect(question).to_contain_text(image["owner"][:8])
     question.get_by_role("button", name="Cancel").click()
     expect(page.locator("#point")).to_be_hidden()
     assert read(stack, image)["focus"] is None
@@ -45,12 +46,12 @@ def test_the_playgrounds_shapes_keep_the_focus(page, stack):
     steps = panel.get_by_label("Steps")
 
     panel.get_by_label("Shape").select_option("1:1")
-    expect(steps).to_have_value("resize:800x800:fill:0.9x0.5:down|format:webp")
+    expect(steps).to_have_value("resize:800x800:fill:focus:down|format:webp")
     panel.get_by_label("Focus on").select_option("Center")
     panel.get_by_label("Shape").select_option("4:3")
     expect(steps).to_have_value("resize:800x600:fill:down|format:webp")
     panel.get_by_role("button", name="hero").click()
-    expect(steps).to_have_value(re.compile(r"^resize:1600x700:fill:0\.9x0\.5\|"))
+    expect(steps).to_have_value(re.compile(r"^resize:1600x700:fill:focus\|"))
 
     # The point is elsewhere after a turn, and an area would slide off its subject.
     for before, after in (("mirror|", ""), ("", "|redact:9x9+0+0")):
@@ -129,25 +130,65 @@ def test_a_copy_whose_file_has_changed_is_shown(page, shop, origin):
     expect(page.locator("#detail-size")).to_contain_text("300 × 100")
 
 
-def test_the_square_thumbnail_follows_the_focus(page, stack):
+def colours(page, stack, image, name="thumb"):
+    """Returns the colours at the left and the right of a size, once it is made."""
+    page.title()
+    result = read(stack, image)["renditions"][name]["result"]
+    made = result and Image.open(io.BytesIO(stack.http.get(result["url"]).content)).convert("RGB")
+    pixels = [made.getpixel((x, made.height // 2)) for x in (5, made.width - 5)] if made else []
+    return ["red" if red > blue else "blue" for red, _, blue in pixels]
+
+
+def click_at(picture, part):
+    expect(picture).to_be_enabled()
+    picture.click(position={"x": part * picture.bounding_box()["width"], "y": 20})
+
+
+def test_the_thumbnail_of_an_upload_follows_the_focus_without_the_page(page, stack):
+    page.goto(stack.url)
+    with page.expect_file_chooser() as chooser:
+        page.get_by_role("button", name="Choose files").first.click()
+    chooser.value.set_files({"name": "square.png", "mimeType": "image/png", "buffer": halves("red", "blue")})
+    [image] = wait_until(lambda: page.title() and listed(stack, "square"), "the upload")
+
+    stack.http.patch(image["links"]["self"], headers=stack.as_user(), json={"focus": [0.9, 0.5]})
+
+    wait_until(lambda: colours(page, stack, image) == ["blue", "blue"], "the thumbnail")
+
+
+def test_the_pages_fixed_crops_follow_from_the_next_click_on(page, stack):
     image = stored(stack, "square.png", "resize:300", halves("red", "blue"))
-    for name, steps in (("hiding", "resize:60x60:fill|redact:9x9+0+0"), ("thumb", "resize:50x50:fill|format:png")):
+    kept = {"hiding": "resize:60x60:fill|redact:9x9+0+0", "chosen": "resize:90x90:fill:0.1x0.5:down|format:png"}
+    fixed = {"thumb": "resize:200x200:fill:0.1x0.3|format:webp", "png-80-1x1": "resize:80x80:fill:down|format:png"}
+    for name, steps in (kept | fixed).items():
         headers = stack.as_user() | {"Prefer": "wait=20"}
         stack.http.put(f"{image['links']['self']}/renditions/{name}", headers=headers, json={"processing": steps})
-    hidden = read(stack, image)["renditions"]["hiding"]["processing"]
+    before = read(stack, image)["renditions"]
     picture = opened(page, stack, image).get_by_label("Set the focus")
 
-    def colours():
-        page.title()
-        result = read(stack, image)["renditions"]["thumb"]["result"]
-        made = result and Image.open(io.BytesIO(stack.http.get(result["url"]).content)).convert("RGB")
-        return made and [made.getpixel((x, 25)) for x in (5, 45)]
+    click_at(picture, 0.9)
+    wait_until(lambda: all(colours(page, stack, image, name) == ["blue", "blue"] for name in fixed), "the crops")
+    page.goto("about:blank")
+    stack.http.patch(image["links"]["self"], headers=stack.as_user(), json={"focus": None})
 
-    red, blue = (255, 0, 0), (0, 0, 255)
-    for part, colour in ((0.9, blue), (0.1, red)):
-        expect(picture).to_be_enabled()
-        picture.click(position={"x": part * picture.bounding_box()["width"], "y": 20})
-        wait_until(lambda colour=colour: colours() == [colour, colour], "the thumbnail")
-    page.get_by_label("Clear the focus").click()
-    wait_until(lambda: colours() == [red, blue], "the middle")
-    assert read(stack, image)["renditions"]["hiding"]["processing"] == hidden
+    wait_until(lambda: all(colours(page, stack, image, name) == ["red", "blue"] for name in fixed), "the middle")
+    after = read(stack, image)["renditions"]
+    assert [after[name]["processing"] for name in kept] == [before[name]["processing"] for name in kept]
+
+
+@pytest.mark.parametrize("position", ["focus", "0.9x0.5"])
+def test_a_new_files_thumbnail_drops_the_old_point(page, stack, position):
+    thumb = f"thumb=resize:200x200:fill:{position}|format:webp"
+    image = stored(stack, "old.png", None, halves("blue", "red"), rendition=thumb, key="old.png")
+    stack.http.patch(image["links"]["self"], headers=stack.as_user(), json={"focus": [0.9, 0.5]})
+    wait_until(lambda: colours(page, stack, image) == ["red", "red"], "the old thumbnail")
+    with page.expect_file_chooser() as chooser:
+        opened(page, stack, image).get_by_role("button", name="Replace").click()
+
+    chooser.value.set_files({"name": "new.png", "mimeType": "image/png", "buffer": halves("red", "blue")})
+
+    expect(page.locator("#detail")).to_contain_text("Set the focus again")
+    [new] = [each for each in listed(stack, "old") if each["id"] != image["id"]]
+    assert colours(page, stack, new) == ["red", "blue"]
+    stack.http.patch(new["links"]["self"], headers=stack.as_user(), json={"focus": [0.1, 0.5]})
+    wait_until(lambda: colours(page, stack, new) == ["red", "red"], "the new thumbnail")
