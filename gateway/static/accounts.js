@@ -55,10 +55,6 @@ export async function mayTrash(images, warning = "") {
   return isAgreed
 }
 
-/** @param {Image[]} images */
-export const mayRestore = (images) =>
-  mayChange(images, { question: `Restore ${plural(images.length, "picture")}?`, answer: "Restore", effect: "Their links work again." })
-
 /** @param {Image} image */
 export const mayTryAgain = (image) => mayChange([image], { question: `Process “${image.filename}” again?`, answer: "Try again" })
 

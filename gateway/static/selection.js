@@ -1,6 +1,6 @@
 // Selects pictures, also those that aren't loaded, and tags, copies, deletes or restores them together.
 
-import { mayChange, mayRestore } from "./accounts.js"
+import { mayChange } from "./accounts.js"
 import { activityAddress } from "./address.js"
 import { linkOf, patient } from "./api.js"
 import { each, isWorking } from "./bulk.js"
@@ -35,16 +35,12 @@ export async function remove(images) {
   return moveToTrash(images)
 }
 
-async function askAndRestore(images) {
-  if (await mayRestore(images)) await restore(images)
-}
-
 export const deleteSelected = onSelected(remove)
 
 export function watchSelection() {
-  Object.assign(does, { remove, restore: askAndRestore })
+  Object.assign(does, { remove, restore })
   find("empty-trash").onclick = emptyTrash
-  find("restore-selected").onclick = onSelected(askAndRestore)
+  find("restore-selected").onclick = onSelected(restore)
   find("activity-selected").onclick = onSelected(([{ id }]) => location.assign(activityAddress({ target: id })))
   find("move-selected").onclick = onSelected(askToMove)
   find("purge-selected").onclick = deleteSelected

@@ -23,6 +23,7 @@ def test_an_opened_picture_leads_to_its_earlier_versions(page, stack):
     assert_accessible(page)
     links.last.click()
     detail.get_by_role("button", name="Restore this version").click()
+    page.locator("#question").get_by_role("button", name="Restore").click()
 
     expect(page.get_by_text("first.jpg is restored.")).to_be_visible()
     expect(links).to_have_text(["third.jpg", "second.jpg"])

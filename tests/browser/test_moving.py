@@ -147,6 +147,7 @@ def test_an_admin_renames_the_folder_of_one_owner(page, stack):
     page.get_by_label("Owner").select_option(users["owner"])
     page.get_by_role("button", name="Continue").click()
     type_folder(page, "theirs")
+    page.locator("#question").get_by_role("button", name="Move").click()
 
     expect(page.get_by_role("region", name="Moving")).to_contain_text("moved to theirs")
     assert [now(stack, users)[0], now(stack, admins, "admin-user")[0]] == ["theirs/a.jpg", "both/a.jpg"]

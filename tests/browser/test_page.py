@@ -169,8 +169,9 @@ def test_an_admin_sees_everybodys_pictures_and_retries(opened: Page, stack: Stac
 
     picture = row(opened, "of-a-user.jpg")
     expect(picture).to_contain_text("Every worker died.")
+    picture.get_by_role("button", name="Try again").click()
     with opened.expect_response(f"**/{image_id}/retry") as retried:
-        picture.get_by_role("button", name="Try again").click()
+        opened.locator("#question").get_by_role("button", name="Try again").click()
     assert retried.value.ok
     expect_done(opened, "of-a-user.jpg")
 
