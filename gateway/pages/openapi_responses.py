@@ -48,7 +48,7 @@ OWN = {
     "show_by_path": "invalid-link link-expired validation invalid-processing too-large unsupported-media-type "
     "rate-limited processing-failed too-many-renditions origin-failed unavailable",
     "patch_account": "account-erasing",
-    "purge_pictures": "not-found",
+    "purge_pictures": "not-found origin-failed",
     "take_url_down": "not-found key-taken origin-failed",
     "issue_archive": "not-found",
     "read_archive": "unavailable",

@@ -29,6 +29,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.catalog import ListFilter
+from common.ports.work_limits import Client
 from common.runtime.overlap import overlap
 from common.usecases.announce import notify
 from gateway.sources.resolve_path import TIMEOUT_SECONDS
@@ -60,6 +61,13 @@ class Purged(NamedTuple):
 
     tags: list[str]
     had_image: bool
+
+
+class Fetched(NamedTuple):
+    """The image that a purged path shows now, in its source's account. It is None if the origin has no such file."""
+
+    owner: str
+    image_id: UUID | None
 
 
 def targets_of_file(caller: Principal, file: SourcePath) -> list[Target]:
@@ -102,6 +110,24 @@ async def purge_path(
         tags += tags_to_purge(link_keys, target.path.source.owner, image_ids, keys)
         log.info("path purged", source=target.path.source.name, images=len(image_ids))
     return Purged(tags=list(dict.fromkeys(tags)), had_image=bool(purged_ids))
+
+
+async def fetch_targets(client: Client, pictures: SourcePictures, targets: list[Target]) -> list[Fetched]:
+    """Asks the origins for the targets' files, as their next visitors would.
+
+    A copy by query is left to its next visitor, because its key doesn't tell the query.
+    Raises what `SourcePictures.image_at` does, except ImageNotFound.
+    """
+    paths = [target.path for target in targets if target.path.source.origin and DIGEST_MARK not in target.key]
+    return [await _fetch_path(client, pictures, path) for path in paths]
+
+
+async def _fetch_path(client: Client, pictures: SourcePictures, path: SourcePath) -> Fetched:
+    try:
+        image = await pictures.image_at(client, path)
+    except ImageNotFound:
+        return Fetched(path.source.owner, None)
+    return Fetched(path.source.owner, image.id)
 
 
 async def _purge_target(

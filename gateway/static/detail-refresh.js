@@ -1,5 +1,6 @@
 // Refreshing a source's copy: the service forgets its sizes, and asks the origin again.
 
+import { mayChange } from "./accounts.js"
 import { addressOf, addressed } from "./address.js"
 import { allowed, pathOf, service } from "./api.js"
 import { save, storedImage } from "./detail-state.js"
@@ -7,16 +8,18 @@ import { button, find, say, sayError } from "./dom.js"
 import { update } from "./list.js"
 import { user } from "./session.js"
 import { hasHiddenArea } from "./typed-hiding.js"
-import { isInWindow } from "./window.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
+
+// A source without an owner has an account of its own, whose id begins so.
+const SOURCE_ACCOUNT = "source:"
 
 // Settles when the latest refresh has ended.
 /** @type {Promise<unknown>} */
 export let refreshed = Promise.resolve()
 
 /**
- * Only a request for the picture makes the service ask the origin. Returns null if the page has no URL for that.
+ * Requests the picture as a visitor does, which makes the service ask the origin. Returns null if the page has no URL for that.
  * @param {Image} copy
  */
 async function requestByPath(copy) {
@@ -27,6 +30,20 @@ async function requestByPath(copy) {
   const own = new URL(path).pathname.slice(new URL(path).pathname.indexOf("/s/") + 1)
   return fetch(`${own}?${size}&v=${Date.now()}`, { cache: "no-store" })
 }
+
+/**
+ * Purges the copy's path, and has it fetched. `image_id` is null if the file is gone. Returns nothing for a copy by query.
+ * @param {Image} copy
+ * @returns {Promise<{ image_id: string | null } | undefined>}
+ */
+async function fetchAgain({ key, owner }) {
+  /** @type {{ fetched: { owner: string, image_id: string | null }[] }} */
+  const { fetched } = await service.read("api/v1/purges", { method: "POST", json: { key, fetch: true } })
+  return fetched.find((each) => each.owner === owner)
+}
+
+/** @param {Image} copy */
+const isAnothers = ({ owner }) => owner !== user().id && !owner.startsWith(SOURCE_ACCOUNT)
 
 /**
  * Opens a newer copy in the addressed one's place.
@@ -44,7 +61,10 @@ function openInstead(fresh, described) {
 export async function openSuccessor() {
   const { id, key } = addressed()
   if (!key) return false
-  for await (const found of service.images({ key })) {
+  // The demo user lists a trial source's pictures only by their owner.
+  const shown = storedImage()
+  const filter = shown?.id === id ? { key, owner: shown.owner } : { key }
+  for await (const found of service.images(filter)) {
     if (!found.is_copy || found.id === id) continue
     const { steps } = await allowed()
     if (addressed().id === id) openInstead(found, steps)
@@ -56,29 +76,41 @@ export async function openSuccessor() {
 /**
  * Returns what to tell the user.
  * @param {Image} copy
- * @param {string} key
  */
-async function refreshCopy(copy, key) {
+async function refreshCopy(copy) {
   await save(copy.id)
-  await service.purge({ key })
-  // Its path gives 404 now, whatever the origin has.
-  if (!isInWindow(copy)) return `${copy.filename} will be fetched again when it is public and somebody asks for it.`
-  const response = await requestByPath(copy)
-  if (response?.status === 404) return `The source no longer has ${copy.filename}.`
-  if (!response?.ok) return `${copy.filename} will be fetched again when somebody next asks for it.`
-  const { value: fresh } = await service.images({ key }).next()
-  if (!fresh || fresh.id === copy.id) return "The source has no newer file that can be shown right now."
-  const { steps } = await allowed()
+  const outcome = await fetchAgain(copy)
+  if (!outcome) return `${copy.filename} will be fetched again when somebody next asks for it.`
+  if (!outcome.image_id) return `The source no longer has ${copy.filename}.`
+  if (outcome.image_id === copy.id) return "The source has no newer file that can be shown right now."
+  const [fresh, { steps }] = await Promise.all([service.get(outcome.image_id), allowed()])
   update(fresh)
   if (addressed().id === copy.id) openInstead(fresh, steps)
   return `${fresh.filename} is refreshed.`
+}
+
+/** @param {Image} copy */
+function mayRefresh(copy) {
+  if (!isAnothers(copy)) return true
+  return mayChange([copy], { question: `Refresh “${copy.filename}”?`, answer: "Refresh", effect: "If the source's file has changed, its paths show the new one." })
+}
+
+/**
+ * Has the service fetch the file of a copy that can't be shown.
+ * @param {Image} copy
+ */
+async function fetchChangedFile(copy) {
+  if ((await requestByPath(copy)) || user().isReader || isAnothers(copy)) return
+  // A purge deletes sizes that visitors may need. So it is only for a copy that the service has found outdated, and has discarded.
+  const { done: isDiscarded } = await service.images({ key: copy.key ?? "", owner: copy.owner }).next()
+  if (isDiscarded) await fetchAgain(copy)
 }
 
 // A folder's copy has no file of its own, so it can't be shown once the file there has changed.
 find("stage")?.addEventListener("unloadable", () => {
   const copy = storedImage()
   // The stage already says that the picture can't be loaded.
-  if (copy?.is_copy) refreshed = requestByPath(copy).then(openSuccessor).catch(() => {})
+  if (copy?.is_copy && copy.key) refreshed = fetchChangedFile(copy).then(openSuccessor).catch(() => {})
 })
 
 /**
@@ -86,13 +118,14 @@ find("stage")?.addEventListener("unloadable", () => {
  * @param {Image} copy
  */
 export function refreshButton(copy) {
-  const { key } = copy
-  if (!copy.is_copy || !key || user().isReader) return false
+  if (!copy.is_copy || !copy.key || user().isReader) return false
   const control = button("Refresh", async () => {
     if (control.ariaDisabled === "true") return
     control.ariaDisabled = "true"
-    refreshed = refreshCopy(copy, key).then(say, sayError)
-    await refreshed
+    if (await mayRefresh(copy)) {
+      refreshed = refreshCopy(copy).then(say, sayError)
+      await refreshed
+    }
     control.ariaDisabled = "false"
   })
   return control

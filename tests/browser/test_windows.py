@@ -162,4 +162,4 @@ def test_refreshing_a_copy_that_isnt_public_doesnt_call_it_missing(page, shop, o
 
     detail.get_by_role("button", name="Refresh").click()
 
-    expect(page.locator("#said")).to_contain_text("will be fetched again when it is public")
+    expect(page.locator("#said")).to_contain_text("The source has no newer file")

@@ -1,7 +1,9 @@
 """Purging a source's picture, after its file has changed at the origin."""
 
+from uuid import UUID
+
 from fastapi import APIRouter, Request, Response
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
 from common.dialects.file_at_url import file_at
 from common.domain.images.label_checks import LONGEST_KEY
@@ -9,8 +11,9 @@ from common.errors import ImageNotFound, InvalidParameter
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.problems import DOCUMENTED
+from gateway.requester import HttpRequester
 from gateway.responses.reading import json_response
-from gateway.sources.purge_path import NO_SOURCE, purge_path, targets_of_file, targets_of_key
+from gateway.sources.purge_path import NO_SOURCE, fetch_targets, purge_path, targets_of_file, targets_of_key
 from gateway.state import InGateway
 
 PURGES = "/api/v1/purges"
@@ -30,6 +33,14 @@ class PurgeRequest(BaseModel):
     key: str | None = Field(
         None, max_length=LONGEST_KEY, pattern=r"^[^\x00-\x1f]+$", description="the source's `key_prefix` and the path"
     )
+    fetch: StrictBool = Field(False, description="ask the origin now, and not at the next request")
+
+
+class FetchedPath(BaseModel):
+    """The outcome of `fetch` in one source."""
+
+    owner: str = Field(description="the source's account")
+    image_id: UUID | None = Field(description="the image that the path shows now; null if the file is gone")
 
 
 class PurgeResource(BaseModel):
@@ -37,6 +48,7 @@ class PurgeResource(BaseModel):
 
     tags: list[str]
     detail: str | None = Field(None, description="set if nothing was stored for this path")
+    fetched: list[FetchedPath] = Field([], description="empty without `fetch`")
 
 
 def purges_router() -> APIRouter:
@@ -68,5 +80,10 @@ Your work stays."""
         raise InvalidParameter("url", 'give either this or `key`, as in {"key": "shop/shoes/red.jpg"}')
     async with gateway.limits.changes.slot(caller.payer):
         purged = await purge_path(gateway.ports, gateway.sources, settings.signing_keys, targets)
-    resource = PurgeResource(tags=purged.tags, detail=None if purged.had_image else NOTHING_STORED)
+    fetched = await fetch_targets(HttpRequester(request), gateway.sources, targets) if body.fetch else []
+    resource = PurgeResource(
+        tags=purged.tags,
+        detail=None if purged.had_image else NOTHING_STORED,
+        fetched=[FetchedPath(owner=each.owner, image_id=each.image_id) for each in fetched],
+    )
     return json_response(resource, {"Cache-Control": "no-store"})

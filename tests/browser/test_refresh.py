@@ -1,0 +1,93 @@
+"""*Refresh* shows a source's changed file, whoever owns the source."""
+
+from contextlib import closing
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.detail_view import SMALL, opened
+from tests.support.forked import ForkedStack
+from tests.support.pictures import photo_jpeg
+
+CHANGED = photo_jpeg(300, 100)
+
+
+class WithFolder(ForkedStack):
+    def command(self):
+        return ["standalone", "--source", f"photos={self.folder / 'photos'}"]
+
+
+@pytest.fixture(scope="module")
+def trial(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("trial")
+    (folder / "photos").mkdir()
+    # An empty folder counts as a drive that isn't mounted.
+    (folder / "photos/other.jpg").write_bytes(SMALL)
+    with closing(WithFolder(folder, {}, None)) as stack:
+        stack.start()
+        yield stack
+
+
+def listed(stack, name):
+    """The demo user can open the copies of `--source`, but only an admin's list has them."""
+    return stack.http.get("/api/v1/images", params={"name": name}, headers=stack.as_user("admin-user")).json()["items"]
+
+
+def fetched(stack, source, file):
+    file.write_bytes(SMALL)
+    assert stack.http.get(f"/s/{source}/{file.name}?w=50").status_code == 200
+    (copy,) = listed(stack, file.name)
+    return copy
+
+
+def expect_changed_picture(page):
+    expect(page.locator("#detail-size")).to_contain_text("300 × 100")
+    expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
+    expect(page.locator("#large img")).to_have_js_property("naturalWidth", 300)
+
+
+@pytest.mark.xdist_group("browser.trial")
+def test_a_copy_of_a_source_without_an_owner_is_refreshed_without_a_question(page, trial):
+    file = trial.folder / "photos/heron.jpg"
+    detail = opened(page, trial, fetched(trial, "photos", file))
+    expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
+    file.write_bytes(CHANGED)
+
+    detail.get_by_role("button", name="Refresh").click()
+
+    expect(page.locator("#said")).to_have_text("heron.jpg is refreshed.")
+    expect_changed_picture(page)
+    file.unlink()
+    detail.get_by_role("button", name="Refresh").click()
+    expect(page.locator("#said")).to_have_text("The source no longer has heron.jpg.")
+
+
+@pytest.mark.xdist_group("browser.trial")
+def test_opening_a_copy_whose_file_has_changed_shows_the_new_file(page, trial):
+    file = trial.folder / "photos/stork.jpg"
+    copy = fetched(trial, "photos", file)
+    file.write_bytes(CHANGED)
+
+    opened(page, trial, copy)
+
+    expect_changed_picture(page)
+
+
+def test_an_admin_is_asked_before_another_accounts_copy_is_refreshed(page, shop, origin):
+    file = origin / "crane.jpg"
+    page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
+    detail = opened(page, shop, fetched(shop, "supplier", file))
+    expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
+    file.write_bytes(CHANGED)
+    purges = []
+    page.on("request", lambda request: request.url.endswith("/purges") and purges.append(request))
+    question = page.locator("#question")
+
+    detail.get_by_role("button", name="Refresh").click()
+    expect(question).to_contain_text("1 picture of ")
+    question.get_by_role("button", name="Cancel").click()
+    detail.get_by_role("button", name="Refresh").click()
+    question.get_by_role("button", name="Refresh").click()
+
+    expect_changed_picture(page)
+    assert len(purges) == 1
