@@ -2,6 +2,7 @@
 
 import { addressOf, addressed } from "./address.js"
 import { IMAGES, service } from "./api.js"
+import { pause } from "./client/network.js"
 import { PRIVATE, PRIVATE_NOTE, copyLater } from "./detail-copy.js"
 import { isDamaged, loaded } from "./detail-picture.js"
 import { compare } from "./detail-sizes.js"
@@ -24,7 +25,7 @@ import { bytes, format } from "./words.js"
  * @typedef {{ id: string, owner: string, filename: string, is_copy: boolean, width: number, height: number, size_bytes: number, pages: number | null, duration: number | null, focus: number[] | null, renditions: object, hides: string[], public_from: string | null, public_until: string | null }} Opened
  */
 
-const PAUSE_MILLISECONDS = 200
+const PAUSE_SECONDS = 0.2
 const FACES = /:fill:faces?(:[\d.]+)?/gi
 const USUAL = "resize:800:down|format:webp"
 
@@ -163,16 +164,25 @@ export async function openUrl(url) {
   location.hash = addressOf(id, processing)
 }
 
+/**
+ * Waits while the user may be leaving, so that the preview doesn't write the playground's address over another.
+ * Leaving aborts the signal. But if the picture can't be read, as without a network, the playground stays open,
+ * and its address silently becomes that of the details.
+ * @param {AbortSignal} signal
+ */
+async function waitUntilStaying(signal) {
+  while (addressed().id !== image.id) await pause(PAUSE_SECONDS, signal)
+  if (addressed().steps === null) await pause(PAUSE_SECONDS, signal)
+}
+
 /** @type {(typed: string, signal: AbortSignal) => Promise<Preview | null>} */
 async function previewed(typed, signal) {
-  await new Promise((resolve) => setTimeout(resolve, PAUSE_MILLISECONDS))
-  signal.throwIfAborted()
+  await pause(PAUSE_SECONDS, signal)
   remarks.replaceChildren()
   const asSteps = { id: image.id, processing: typed, remarks: [], needsSignature: false }
   const { id, processing, remarks: sentences, needsSignature } = isSteps(typed) ? asSteps : await translated(typed, image.id, signal)
   signal.throwIfAborted()
-  // The user has just gone elsewhere.
-  if (addressed().id !== image.id || addressed().steps === null) return null
+  await waitUntilStaying(signal)
   if (id !== image.id) {
     opening = { id, url: typed }
     location.hash = addressOf(id, processing)
