@@ -1,6 +1,7 @@
 // The box in the corner for work on many pictures: one bar for all, a count, Cancel, and what went wrong.
 
 import { button, find, icon, make } from "./dom.js"
+import { plural } from "./words.js"
 
 // More lines would only slow the page down.
 const MOST_LINES = 500
@@ -8,10 +9,14 @@ const MOST_LINES = 500
 const PAUSE_MILLISECONDS = 250
 
 export class Report {
+  // The reports that are open. A phone shows only the first, which has begun or ended last.
+  static #open = []
+
   #title = make("b")
   #note = make("p")
   #bar = make("progress", { max: 1, "aria-label": "Progress" })
   #button = button("")
+  #others = button("", () => this.#showNext(), { className: "others", hidden: true })
   #lists = make("div", { className: "lists" })
   #end = make("span", { role: "status", className: "unseen" })
   #pause = null
@@ -19,7 +24,7 @@ export class Report {
   #unshown = null
 
   constructor(label) {
-    const head = make("div", { className: "head" }, make("div", {}, this.#title, this.#note), this.#button)
+    const head = make("div", { className: "head" }, make("div", {}, this.#title, this.#note), this.#others, this.#button)
     this.element = make("section", { className: "report", "aria-label": label }, head, this.#bar, this.#lists, this.#end)
   }
 
@@ -30,7 +35,9 @@ export class Report {
       return
     }
     this.#pause = setTimeout(() => this.#showLatest(), PAUSE_MILLISECONDS)
+    const hasBegun = !this.element.isConnected || this.#bar.hidden
     this.#show(title, note, cancel, "Cancel")
+    if (hasBegun) this.#bringToFront()
     this.#bar.value = part
     this.#bar.hidden = false
     this.#end.textContent = ""
@@ -45,6 +52,7 @@ export class Report {
     }
     this.#endPause()
     this.#show(title, note, close, icon("close"))
+    this.#bringToFront()
     this.#button.ariaLabel = "Close"
     this.#bar.hidden = true
     // Screen readers tell the end, and not every step.
@@ -60,6 +68,29 @@ export class Report {
   close() {
     this.#endPause()
     this.element.remove()
+    Report.#arrange(this.#otherReports())
+  }
+
+  static #arrange(open) {
+    Report.#open = open
+    const count = open.length - 1
+    for (const [place, report] of open.entries()) {
+      report.element.classList.toggle("behind", place > 0)
+      Object.assign(report.#others, { hidden: !count, textContent: count ? `${count} more` : "", ariaLabel: plural(count, "more report") })
+    }
+  }
+
+  #otherReports() {
+    return Report.#open.filter((report) => report !== this)
+  }
+
+  #bringToFront() {
+    Report.#arrange([this, ...this.#otherReports()])
+  }
+
+  #showNext() {
+    Report.#arrange([...this.#otherReports(), this])
+    Report.#open[0].#others.focus()
   }
 
   #showLatest() {
