@@ -82,8 +82,10 @@ def _add_realm(document: Json, scheme: Json) -> None:
 
 def _describe_operation(method: str, path: str, operation: Json) -> None:
     operation["summary"] = operation["summary"].capitalize()
-    if example := REQUEST_EXAMPLES.get(operation["operationId"]):
-        operation["requestBody"]["content"][JSON]["example"] = example
+    # An upload's aliases still have its id here, and take no JSON.
+    json_body = operation.get("requestBody", {}).get("content", {}).get(JSON)
+    if json_body and operation["operationId"] in REQUEST_EXAMPLES:
+        json_body["example"] = REQUEST_EXAMPLES[operation["operationId"]]
     add_problems(method, path, operation)
     add_response_headers(method, operation)
     add_request_headers(operation)
