@@ -3,6 +3,7 @@
 import { askedAs, patient, service, sleep } from "./api.js"
 import { ProcessingFailed, Refused, Unreachable } from "./client/index.js"
 import { wholeLink } from "./detail-picture.js"
+import { stepsToFollow } from "./fixed-crops.js"
 import { forget } from "./list.js"
 import { title } from "./snippets.js"
 import { upload } from "./uploads.js"
@@ -44,8 +45,16 @@ export async function replace(id, file, tell, signal) {
   return { image, hiding, missing: missing.filter((name) => !Object.hasOwn(image.renditions, name)) }
 }
 
-async function sizesOf({ renditions, hiding_renditions }) {
-  const all = await Promise.all(Object.entries(renditions).map(async ([name, { processing }]) => [name, await askedAs(hiding_renditions[name] ?? processing)]))
+// The old file's point means nothing in the new one, so crops are asked for at the focus, unless only presets are allowed.
+async function askedAgain(old, name) {
+  const { focus_processing, processing } = old.renditions[name]
+  const own = focus_processing ?? old.hiding_renditions[name]
+  if (own) return askedAs(own)
+  return (await askedAs(stepsToFollow(old, name))) ?? askedAs(processing)
+}
+
+async function sizesOf(old) {
+  const all = await Promise.all(Object.keys(old.renditions).map(async (name) => [name, await askedAgain(old, name)]))
   return { sizes: all.filter(([, steps]) => steps), missing: all.filter(([, steps]) => !steps).map(([name]) => name) }
 }
 

@@ -194,7 +194,7 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
     body = await read_json(request, ImageChange)
     change = _change_of(request, body, found)
 
-    image = await change_image(gateway.ports, gateway.limits, caller, found, change)
+    image = await change_image(gateway.ports, gateway.limits, caller, found, change, gateway.renditions)
     async with gateway.limits.changes.slot(caller.payer):
         resource = await image_resource(gateway, image)
     etag = entity_tag(image, has_link=resource.has_presigned_urls)
