@@ -10,10 +10,6 @@ import { plural } from "./words.js"
 
 const ACCOUNTS_NAMED = 10
 
-// A folder's pictures pass `mayTrash` twice, and must not be asked about again. Each action reads them anew.
-/** @type {WeakSet<Image>} */
-const warnedOf = new WeakSet()
-
 /**
  * Returns a sentence that names the other accounts among these pictures' owners, or "" if there is none.
  * @param {{ owner: string }[]} images
@@ -48,11 +44,9 @@ export async function mayChange(images, { question, answer, effect = "", warning
  * @param {string} [warning]
  */
 export async function mayTrash(images, warning = "") {
-  if (images.every((image) => warnedOf.has(image))) return true
+  if (!images.length) return true
   const question = `Move ${plural(images.length, "picture")} to the trash?`
-  const isAgreed = await mayChange(images, { question, answer: "Move to the trash", effect: "Their links stop working.", warning })
-  if (isAgreed && warning) for (const image of images) warnedOf.add(image)
-  return isAgreed
+  return mayChange(images, { question, answer: "Move to the trash", effect: "Their links stop working.", warning })
 }
 
 /** @param {Image} image */

@@ -1,6 +1,6 @@
 // The open folder's menu: rename or move it, download it, or put it into the trash, each with all that is below it.
 
-import { mayChange, mayTrash } from "./accounts.js"
+import { mayChange } from "./accounts.js"
 import { patient } from "./api.js"
 import { withoutUploads } from "./batch.js"
 import { answerOf, find, make, say, sayError } from "./dom.js"
@@ -12,6 +12,7 @@ import { isBusy, moveAll } from "./move-task.js"
 import { labelOf, learnNames } from "./names.js"
 import { user } from "./session.js"
 import { moveToTrash } from "./trash.js"
+import { rememberRename } from "./whereabouts.js"
 import { plural } from "./words.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
@@ -91,6 +92,7 @@ async function rename(folder) {
   const target = await askForFolder({ title: `Rename or move “${nameOf(folder)}”`, start: folder, moved: folder, note, owner })
   if (target === null) return
   if (!images.length) {
+    rememberRename({ owner: owner ?? user().id, from: folder, to: target })
     follow(folder, target)
     rememberFolder(target)
     return
@@ -124,9 +126,6 @@ async function remove(folder) {
   const warning = isFiltered() ? NOT_ONLY_FOUND : ""
   const images = await picturesIn(folder)
   if (!images) return
-  // A source's copies are taken down, which always asks.
-  const uploads = images.filter(({ is_copy }) => !is_copy)
-  if (warning && !(await mayTrash(uploads, warning))) return
-  if (images.length && !(await moveToTrash(images))) return
+  if (images.length && !(await moveToTrash(images, warning))) return
   follow(folder, folderOf(folder.slice(0, -1)))
 }

@@ -41,10 +41,11 @@ const are = (/** @type {Image[]} */ images) => `${named(images)} ${images.length
 /**
  * Returns whether all are gone from the library. A source's copy would be fetched again, so the user is asked to take those down.
  * @param {Image[]} images
+ * @param {string} [warning] With one, the user is always asked first.
  */
-export async function moveToTrash(images) {
+export async function moveToTrash(images, warning = "") {
   const [uploads, copies] = [images.filter(({ is_copy }) => !is_copy), images.filter(({ is_copy }) => is_copy)]
-  if (!(await mayTrash(uploads))) return false
+  if (!(await mayTrash(uploads, warning))) return false
   keepPlace(images)
   const deletion = new Deletion(each(uploads, "Moving to the trash:", "moved to the trash", trashOne))
   const trashed = await deletion.announce()

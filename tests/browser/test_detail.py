@@ -228,8 +228,8 @@ def test_with_presets_only_and_pictures_that_are_not_ones_own(page, strict):
     expect(detail.get_by_role("button", name="Replace")).to_be_disabled()
 
     page.evaluate("sessionStorage.clear(), sessionStorage.setItem('user', 'admin-user')")
+    page.goto("about:blank")
     opened(page, strict, listed(strict, "strict")[0])
-    page.reload()
     expect(detail).to_contain_text("Only its owner can replace it")
     assert "/i/" in copied(page, "Link")
     detail.get_by_text("Technical details").click()
