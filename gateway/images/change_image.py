@@ -35,12 +35,12 @@ async def change_image(
     """Returns the changed image.
 
     `found`: the image as the caller has read it. `crops`: the rules for the renditions that follow the focus. Only a
-    change that sets the focus or restores the image needs them.
+    change that sets the focus needs them.
 
     Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change`
     do.
     """
-    if crops and ("focus" in change.labels or change.trashed is False):
+    if crops and "focus" in change.labels:
         quota = await paid_ports(ports, limits, principal.payer).quotas.quota_of(found.owner, crops.max_stored_bytes)
         change = replace(change, room=Room(crops.max_renditions, quota))
     changed = await _change(ports, limits, principal, found, change)

@@ -1,14 +1,13 @@
-// Crops that the page has made with a fixed point. They take `fill:focus` when the picture's focus or file is next changed.
+// Plain crops with a fixed point. They take `fill:focus` when the picture's focus or file is next changed.
 
 import { IMAGES, allowed, patient } from "./api.js"
-import { MIDDLE } from "./shapes.js"
+import { MIDDLE, USUAL_SIZES, effects } from "./shapes.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
 
 const POINT = /:fill(:(?<position>[\d.]+x[\d.]+|(top|bottom|left|right)[\w-]*))?/
-const THUMB = "resize:200x200:fill|format:webp"
-// As the form for a size writes them.
-const OF_FORM = /^resize:\d+x\d+:fill:down(\|watermark:[^|]+)?\|format:\w+(\|effort:high)?$/
+// With any other effect, the crop must stay where it is.
+const ONLY_CROP = /^:fill(,watermark:[^,]+)?$/
 /** @type {Record<string, number>} */
 const EDGES = { left: 0, top: 0, right: 1, bottom: 1 }
 
@@ -25,25 +24,26 @@ function pointAt(position) {
 }
 
 /**
- * Returns the steps with `fill:focus` if they are those of a crop that the page has made. Other steps stay.
- * A point other than the middle or the focus was somebody's choice. Only in `thumb` can it be an earlier focus.
- * @type {(name: string, processing: string, focus?: number[] | null) => string}
+ * Returns the steps with `fill:focus` if they only crop, at the middle or at the focus. Any other point was somebody's choice.
+ * @type {(processing: string, focus?: number[] | null) => string}
  */
-export function following(name, processing, focus = null) {
-  const plain = processing.replace(POINT, ":fill")
+export function following(processing, focus = null) {
   const position = POINT.exec(processing)?.groups?.position ?? "center"
   const isAtFocus = [MIDDLE, focus].map(String).includes(String(pointAt(position)))
-  const isThumb = name === "thumb" && plain === THUMB && (isAtFocus || /^\d/.test(position))
-  return isThumb || (OF_FORM.test(plain) && isAtFocus) ? processing.replace(POINT, ":fill:focus") : processing
+  const onlyCrops = ONLY_CROP.test(effects({ processing: processing.replace(POINT, ":fill") }))
+  return onlyCrops && isAtFocus ? processing.replace(POINT, ":fill:focus") : processing
 }
 
 /**
  * Returns the steps by which to ask for a size again, so that it follows the focus if it should.
  * @type {(image: Image, name: string) => string}
  */
-export function stepsToFollow({ renditions, focus }, name) {
+export function stepsToFollow({ renditions, focus, processing: firstSteps }, name) {
   const { focus_processing, processing, hides } = renditions[name]
-  return focus_processing ?? (hides.length ? processing : following(name, processing, focus))
+  if (focus_processing || hides.length) return focus_processing ?? processing
+  // The page lets nobody choose a point for its own `thumb`, so that is an earlier focus.
+  const isPagesThumb = name === "thumb" && Object.values(USUAL_SIZES).includes(firstSteps) && processing.replace(POINT, ":fill:focus") === USUAL_SIZES.thumb
+  return isPagesThumb ? USUAL_SIZES.thumb : following(processing, focus)
 }
 
 /**
@@ -56,6 +56,8 @@ export async function handOverCrops({ id, focus }) {
   const image = { ...(await patient.get(id)), focus }
   for (const [name, size] of Object.entries(image.renditions)) {
     const steps = stepsToFollow(image, name)
+    // The first size's steps are the upload's, which a program may send again.
+    if (name === image.rendition) continue
     if (size.focus_processing || size.remaking || size.error || steps === size.processing) continue
     await patient.read(`${IMAGES}/${id}/renditions/${name}`, { method: "PUT", json: { processing: steps, remake: true } })
   }

@@ -4,6 +4,8 @@ export const SHAPES = { "1:1": 1, "4:3": 4 / 3, "16:9": 16 / 9, "3:4": 3 / 4, "9
 export const MIDDLE = [0.5, 0.5]
 // Of a picture that is copied without a size.
 export const USUAL_WIDTH = 1600
+// Made of an upload, unless the operator has presets.
+export const USUAL_SIZES = { large: "resize:1600:down|format:webp", medium: "resize:800:down|format:webp", thumb: "resize:200x200:fill:focus|format:webp" }
 
 export const within = (value, most) => Math.max(0, Math.min(most, value))
 

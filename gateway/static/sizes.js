@@ -5,9 +5,9 @@ import { find, make } from "./dom.js"
 import { following } from "./fixed-crops.js"
 import { watchGrayNote } from "./gray-note.js"
 import { user } from "./session.js"
+import { USUAL_SIZES } from "./shapes.js"
 import { SizeForm } from "./size-form.js"
 
-const USUAL = { large: "resize:1600:down|format:webp", medium: "resize:800:down|format:webp", thumb: "resize:200x200:fill:focus|format:webp" }
 const EXAMPLES = ["resize:1200", "resize:400x400:fill:auto|format:webp", "resize:800|grayscale", "format:avif|quality:60|effort:high", "trim|pad:1000x1000"]
 const DEFAULTS = { none: "only the original", "resize:800|grayscale": "one gray picture, 800 pixels wide" }
 
@@ -18,10 +18,10 @@ export async function showSizes() {
   find("sizes").dataset.default = DEFAULTS[default_processing] ?? default_processing
   watchGrayNote(default_processing)
   const named = Object.keys(presets).map((name) => [renditionName(name), `@${name}`])
-  const offered = named.length || presets_only ? named : Object.entries(USUAL)
+  const offered = named.length || presets_only ? named : Object.entries(USUAL_SIZES)
   const isAllowed = ([, steps]) => (steps.startsWith("@") ? steps.slice(1) in presets : !presets_only)
   const saved = savedSizes()
-  const chosen = Object.fromEntries(saved ? Object.entries(saved).filter(isAllowed).map(([name, steps]) => [name, following(name, steps)]) : offered.slice(0, 3))
+  const chosen = Object.fromEntries(saved ? Object.entries(saved).filter(isAllowed).map(([name, steps]) => [name, following(steps)]) : offered.slice(0, 3))
   available = { ...Object.fromEntries(offered), ...chosen }
   const list = Object.entries(available).map(([name, steps]) => choice(name, steps, chosen[name] === steps, presets))
   find("sizes").replaceChildren(...list)

@@ -157,9 +157,9 @@ def test_the_thumbnail_of_an_upload_follows_the_focus_without_the_page(page, sta
 
 
 def test_the_pages_fixed_crops_follow_from_the_next_click_on(page, stack):
-    image = stored(stack, "square.png", "resize:300", halves("red", "blue"))
+    image = stored(stack, "square.png", None, halves("red", "blue"), rendition=f"medium={USUAL}")
     kept = {"hiding": "resize:60x60:fill|redact:9x9+0+0", "chosen": "resize:90x90:fill:0.1x0.5:down|format:png"}
-    fixed = {"thumb": "resize:200x200:fill:0.1x0.3|format:webp", "png-80-1x1": "resize:80x80:fill:down|format:png"}
+    fixed = {"thumb": "resize:200x200:fill:0.1x0.3|format:webp", "square": "resize:80x80:fill"}
     for name, steps in (kept | fixed).items():
         headers = stack.as_user() | {"Prefer": "wait=20"}
         stack.http.put(f"{image['links']['self']}/renditions/{name}", headers=headers, json={"processing": steps})
@@ -174,6 +174,17 @@ def test_the_pages_fixed_crops_follow_from_the_next_click_on(page, stack):
     wait_until(lambda: all(colours(page, stack, image, name) == ["red", "blue"] for name in fixed), "the middle")
     after = read(stack, image)["renditions"]
     assert [after[name]["processing"] for name in kept] == [before[name]["processing"] for name in kept]
+
+
+def test_a_click_leaves_a_programs_first_size_and_its_own_point(page, stack):
+    asked = ["first=resize:90x90:fill", "thumb=resize:200x200:fill:0.1x0.3|format:webp", "square=resize:80x80:fill"]
+    image = stored(stack, "square.png", None, halves("red", "blue"), rendition=asked)
+
+    click_at(opened(page, stack, image).get_by_label("Set the focus"), 0.9)
+
+    wait_until(lambda: colours(page, stack, image, "square") == ["blue", "blue"], "the crop")
+    after = read(stack, image)["renditions"]
+    assert [after[name]["focus_processing"] for name in ("first", "thumb")] == [None, None]
 
 
 @pytest.mark.parametrize("position", ["focus", "0.9x0.5"])

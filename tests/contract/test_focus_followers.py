@@ -120,16 +120,16 @@ async def test_a_new_version_of_the_same_file_follows_the_focus_that_it_inherits
     assert await shelf.steps(new) == {"thumb": at(SQUARE, "0.2x0.3"), "strip": at(STRIP, "0.2x0.3")}
 
 
-async def test_a_trashed_image_follows_when_it_is_restored(shelf):
+async def test_an_image_follows_in_the_trash_too(shelf):
     image = await uploaded(shelf, thumb=SQUARE)
     await shelf.work()
     await shelf.images.change(image.id, None, Change(trashed=True))
 
-    assert not (await focus(shelf, image, "0.2x0.3")).queued
-    await shelf.images.change(image.id, None, Change(trashed=False))
+    await focus(shelf, image, "0.2x0.3")
     await shelf.drain()
+    restored = await shelf.images.change(image.id, None, Change(trashed=False))
 
-    assert await shelf.steps(image) == {"thumb": at(SQUARE, "0.2x0.3")}
+    assert restored.image.processing == at(SQUARE, "0.2x0.3")
 
 
 async def test_a_failed_rendition_stays_failed_and_a_retry_has_the_new_point(shelf):
@@ -161,19 +161,32 @@ async def test_a_new_focus_uncovers_nothing(shelf):
     assert (await shelf.images.get(image.id)).processing == hiding
 
 
-async def test_old_pictures_that_have_to_stay_count_against_the_limits(shelf):
+async def test_a_crop_with_any_text_leaves_no_old_picture_behind(shelf):
     image = await uploaded(shelf, card=f"{SQUARE}|{parse('text:Café').canonical}")
     await shelf.work()
 
-    with pytest.raises(QuotaExceeded):
+    await focus(shelf, image, "0.1x0.1", Room(max_stored_bytes=1))
+    await shelf.drain()
+
+    assert len(await shelf.pictures()) == 1
+
+
+async def test_old_pictures_with_hidden_faces_count_and_leave_room_for_others(shelf):
+    image = await uploaded(shelf, card=parse(f"redact:faces|{SQUARE}").canonical)
+    await shelf.work()
+
+    with pytest.raises(QuotaExceeded) as refused:
         await focus(shelf, image, "0.1x0.1", Room(max_stored_bytes=1))
+    assert "new focus" in refused.value.detail
     for point in ("0.2x0.2", "0.3x0.3"):
-        await focus(shelf, image, point, Room(max_renditions=1))
+        await focus(shelf, image, point, Room(max_renditions=4))
         await shelf.drain()
     with pytest.raises(TooManyRenditions):
-        await focus(shelf, image, "0.4x0.4", Room(max_renditions=1))
+        await focus(shelf, image, "0.4x0.4", Room(max_renditions=4))
 
     assert (await shelf.images.get(image.id)).focus == (Decimal("0.3"), Decimal("0.3"))
+    await shelf.add(image, "card", (await shelf.steps(image))["card"])
+    await focus(shelf, image, "0.4x0.4", Room(max_renditions=4))
 
 
 @pytest.mark.parametrize("seed", range(int(os.environ.get("FOCUS_SEEDS", "6"))))

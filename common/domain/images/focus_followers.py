@@ -16,7 +16,8 @@ from common.domain.images.remake import changes_steps, request_content, restart
 from common.domain.images.rendition import AskedBy, Priority, Remake, Rendition
 from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import Processing, parse
-from common.domain.visibility.hiding import hiding_steps
+from common.domain.steps import Hidden
+from common.domain.visibility.hiding import hiding_steps, rendition_hides
 from common.errors import InvalidProcessing, RemakePending, TooManyRenditions
 from common.formats import Format
 
@@ -70,8 +71,8 @@ def awaits_steps(image: Image, name: str, steps: Processing) -> bool:
 
 
 def must_follow(before: Image, after: Image) -> bool:
-    """Whether a change calls for `follow_focus`. The followers of an image in the trash wait until it is restored."""
-    return bool(after.followers) and not after.is_trashed and (before.is_trashed or before.focus != after.focus)
+    """Whether a change calls for `follow_focus`."""
+    return bool(after.followers) and before.focus != after.focus
 
 
 def follow_focus(edit: ImageEdit, max_renditions: int | None = None) -> None:
@@ -92,12 +93,20 @@ def follow_focus(edit: ImageEdit, max_renditions: int | None = None) -> None:
         with suppress(RemakePending):  # another name has the first rendition's job
             request_content(edit, content_name, Priority.NORMAL)
 
+    if max_renditions and edit.more_bytes:
+        _check_room(edit, max_renditions)
+
+
+def _check_room(edit: ImageEdit, max_renditions: int) -> None:
+    """Keeps the old crops that have to stay from taking the room of other renditions and links."""
+    unlisted = [each for each in edit.renditions.values() if each.asked_by is AskedBy.LINK]
+    kept_for_good = sum(Hidden.FACES in rendition_hides(each) for each in unlisted)
     # Links may have filled the image, which must not stop its crops. So each follower may have one more.
-    is_overfull = max_renditions and len(edit.renditions) > max_renditions + len(edit.upload.followers)
-    if is_overfull and edit.queued:
+    is_overfull = len(edit.renditions) > max_renditions + len(edit.upload.followers)
+    if is_overfull or 2 * kept_for_good >= max_renditions:
         raise TooManyRenditions(
-            f"An image may have {max_renditions} renditions, and this one is full of the crops of earlier focuses, "
-            "which links may need. Give its renditions a fixed point, or upload the picture again."
+            "This image keeps too many crops of earlier focuses for their links. "
+            "PUT each rendition that has a `focus_processing` with its `processing`, so that it stops following."
         )
 
 

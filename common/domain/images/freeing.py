@@ -8,7 +8,7 @@ from typing import Protocol
 from common.domain.images.image import Original
 from common.domain.images.rendition import Rendition
 from common.domain.processings.cost import check_cost
-from common.domain.processings.processing import parse
+from common.domain.processings.processing import Processing, parse
 from common.domain.processings.size_limits import check_size
 from common.domain.steps import Text
 from common.errors import InvalidProcessing
@@ -32,12 +32,13 @@ def may_be_freed(processing: str, successor: str | None, *, has_face_models: boo
     """
     try:
         steps = parse(processing)
-        marks_in_use = parse(successor).marks if successor else ()
+        following = parse(successor) if successor else Processing()
     except InvalidProcessing:  # a plugin is gone
         return False
-    # Only the bundled font is known to be on every worker.
-    needs_font = any(isinstance(step, Text) and (step.font or not step.text.isascii()) for step in steps.steps)
-    drops_mark = any(mark_id not in marks_in_use for mark_id in steps.marks)
+    # Only the bundled font is known to be on every worker, and the font of a text that is still in use.
+    dropped_texts = [step for step in steps.steps if isinstance(step, Text) and step not in following.steps]
+    needs_font = any(text.font or not text.text.isascii() for text in dropped_texts)
+    drops_mark = any(mark_id not in following.marks for mark_id in steps.marks)
     if needs_font or drops_mark or steps.hides_faces:
         return False
     return has_face_models or not steps.needs_faces

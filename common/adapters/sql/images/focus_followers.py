@@ -11,6 +11,7 @@ from common.adapters.sql.images.owner_limits import check_quota
 from common.adapters.sql.images.remakes import LOCKING_IMAGE, LOCKING_RENDITIONS, to_edit
 from common.domain.images.focus_followers import Room, follow_focus
 from common.domain.images.image_edit import ImageEdit
+from common.errors import QuotaExceeded
 
 
 async def queue_followers(db: Database, connection: AsyncConnection, image_id: UUID, room: Room) -> ImageEdit:
@@ -25,7 +26,11 @@ async def queue_followers(db: Database, connection: AsyncConnection, image_id: U
     follow_focus(edit, room.max_renditions)
 
     if edit.more_bytes:
-        await check_quota(connection, edit.upload.owner, edit.more_bytes, room.max_stored_bytes)
+        try:
+            await check_quota(connection, edit.upload.owner, edit.more_bytes, room.max_stored_bytes)
+        except QuotaExceeded as error:
+            error.detail = "The quota has no room for the crops at the new focus. Delete some images first."
+            raise
     for statement, parameters in EditWriter(db).writes(edit, timedelta(0)):
         await statement.one(connection, parameters)
     return edit
