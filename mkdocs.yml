@@ -17,47 +17,63 @@ validation:
 not_in_nav: /repository/
 nav:
   - Home: index.md
-  - Concepts: concepts.md
-  - Recipes: recipes.md
-  - Start:
-      - Install: guides/install.md
-      - First steps: guides/first-steps.md
-      - Process a folder: guides/push.md
-      - The web page: guides/page.md
-      - Run it on one server: guides/one-server.md
-      - Run it without a disk: guides/platforms.md
-  - Get pictures in:
-      - Tickets, direct uploads and URLs: guides/uploads.md
-      - Upload widgets: guides/widgets.md
-      - Import a collection: guides/import.md
-      - Export your pictures: guides/export.md
-      - Tags and keys: guides/tags.md
-      - Captions and dates: guides/captions.md
-  - Show pictures:
+  - Install: guides/install.md
+  - Resize a site's pictures:
       - By path: guides/sources.md
-      - A picture is slow or wrong: guides/slow.md
-      - By link: guides/links.md
-      - Change sizes and repair pictures: guides/remake.md
-      - Private pictures: guides/private.md
-      - Take a picture down: guides/takedown.md
-      - Erase an account or a user: guides/erase.md
-      - Put a title on a picture: guides/text.md
-      - PDFs, videos and camera raw files: guides/video.md
-      - Move from imgproxy, thumbor or imgix: guides/move.md
-      - Move from Cloudinary: guides/cloudinary.md
-      - A step of your own: guides/plugins.md
-  - Connect:
-      - Events: guides/events.md
-      - Webhooks: guides/webhooks.md
-      - Test your application: guides/testing.md
+      - Recipes: recipes.md
       - Use a CDN: guides/cdn.md
-      - Django: guides/django.md
-      - Next.js: guides/nextjs.md
-      - Astro, Nuxt and SvelteKit: guides/unpic.md
-      - Logins and API keys: guides/login.md
-      - Your S3 bucket: guides/s3.md
-      - Your PostgreSQL: guides/postgresql.md
+  - Take uploads:
+      - First steps: guides/first-steps.md
+      - Let your users upload: guides/uploads.md
+      - By link: guides/links.md
+      - Webhooks: guides/webhooks.md
+  - Run it:
+      - One server: guides/one-server.md
+      - The full stack: operations/deployment.md
+      - operations/backup.md
+      - operations/runbook.md
+      - operations/upgrading.md
+  - Other tasks:
+      - Pictures:
+          - A picture is slow or wrong: guides/slow.md
+          - Put a title on a picture: guides/text.md
+          - PDFs, videos and camera raw files: guides/video.md
+          - A step of your own: guides/plugins.md
+      - Your library:
+          - The web page: guides/page.md
+          - Tags and keys: guides/tags.md
+          - Captions and dates: guides/captions.md
+          - Process a folder: guides/push.md
+          - Import a collection: guides/import.md
+          - Export your pictures: guides/export.md
+          - Change sizes and repair pictures: guides/remake.md
+      - Who sees what:
+          - Private pictures: guides/private.md
+          - Take a picture down: guides/takedown.md
+          - Erase an account or a user: guides/erase.md
+          - Logins and API keys: guides/login.md
+      - Applications:
+          - Events: guides/events.md
+          - Test your application: guides/testing.md
+          - Upload widgets: guides/widgets.md
+          - Django: guides/django.md
+          - Next.js: guides/nextjs.md
+          - Astro, Nuxt and SvelteKit: guides/unpic.md
+      - Leave another service:
+          - Move from imgproxy, thumbor or imgix: guides/move.md
+          - Move from Cloudinary: guides/cloudinary.md
+      - Other ways to run it:
+          - Run it without a disk: guides/platforms.md
+          - operations/kubernetes.md
+          - operations/more-workers.md
+          - operations/machines.md
+          - operations/proxy.md
+          - Your S3 bucket: guides/s3.md
+          - Your PostgreSQL: guides/postgresql.md
+          - operations/brokers.md
+          - operations/upgrading-from-1.md
   - Reference:
+      - concepts.md
       - reference/api.md
       - reference/processing.md
       - reference/visibility.md
@@ -74,18 +90,9 @@ nav:
       - reference/performance.md
       - Benchmarks: repository/bench/README.md
       - reference/compatibility.md
-  - Operations:
-      - operations/deployment.md
-      - operations/kubernetes.md
-      - operations/more-workers.md
-      - operations/machines.md
-      - operations/proxy.md
-      - operations/brokers.md
+  - For operators:
       - operations/limits.md
       - operations/scaling.md
-      - operations/runbook.md
-      - operations/backup.md
-      - operations/upgrading.md
       - operations/observability.md
       - operations/reliability.md
       - operations/security.md
