@@ -15,7 +15,7 @@ from common.wiring import database_url, migrate, migrate_with_rollback_file
 NEEDS_MAJOR = 3
 _NEEDS_MAJOR = """\
 image-processor: The database is of version 1.x or earlier. Nothing was changed.
-Its upgrade to 2.0 has an outage, and only a backup undoes it. See docs/operations/upgrading.md.
+Its upgrade to 2.0 has an outage, and only a backup undoes it. See docs/operations/upgrading-from-1.md.
 To go on, do the checks on that page, and make a backup. Then:
   with Compose      run scripts/upgrade
   with Kubernetes   follow that page, which gives the Job --major
@@ -30,7 +30,7 @@ _STOP_THEM = (
 )
 _REMOVE_THEM = (
     "Save their definitions and drop them, or take `images` out of a publication with ALTER PUBLICATION … DROP TABLE. "
-    "Then run this again, and bring them back after the upgrade. See docs/operations/upgrading.md."
+    "Then run this again, and bring them back after the upgrade. See docs/operations/upgrading-from-1.md."
 )
 _SESSIONS_SHOWN = 5
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The upgrade of the production stack to another major version, which stops all programs.
 # Needs production-stack.sh and earlier-images.sh.
-UPGRADE_PAGE=docs/operations/upgrading.md
+UPGRADE_PAGE=docs/operations/upgrading-from-1.md
 LAST_REVISION_OF_1=0054
 
 database_bytes() { compose exec -T postgres psql -U postgres -Atc "SELECT pg_database_size('image_processor')" < /dev/null; }

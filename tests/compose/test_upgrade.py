@@ -156,7 +156,7 @@ def upgrade(stack, *arguments):
 
 def go_back(stack, release, block, **names):
     """Runs one of the upgrade page's blocks of commands in the release's checkout."""
-    section = (ROOT / "docs/operations/upgrading.md").read_text().partition("### Go back with Compose")[2]
+    section = (ROOT / "docs/operations/upgrading-from-1.md").read_text().partition("### Go back with Compose")[2]
     commands = section.split("```sh\n")[1 + block].partition("```")[0]
     for name, value in names.items():
         commands = commands.replace(name, str(value))

@@ -1,4 +1,5 @@
-# Lets the Job migrate a database of an earlier major version. Add it only for that upgrade: see docs/operations/upgrading.md.
+# Lets the Job migrate a database of an earlier major version.
+# Add it only for that upgrade: see docs/operations/upgrading-from-1.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
