@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
@@ -16,6 +17,7 @@ import pytest
 from cli.copying import backup, history
 from cli.embedded import earlier_backups
 from cli.messages import RequestFailed
+from common.adapters.files.owner_hash import read_owner_hash
 from common.adapters.sql.schema.migrate import upgrade
 from tests.support.commands import run_command
 from tests.support.data_folders import DataFolder, files_in, query
@@ -101,6 +103,23 @@ def test_wrong_deletions_can_be_undone_after_later_backups(data, target, without
     restored = restore_as_the_manual_says(target, states_in(target)[0])
     assert files_in(restored / "blobs") == before
     assert len(query(restored, "SELECT id FROM images WHERE NOT deleted")) == 3
+
+
+def owner_hash_in(folder, image_id):
+    with (folder / f"blobs/raw-images/{image_id}").open("rb") as original:
+        return read_owner_hash(original.fileno())
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux records a file's account")
+def test_an_upload_after_the_restored_state_keeps_its_account(data, target):
+    """The sweep sets it aside by that record, so that it can be imported or erased with its account."""
+    back_up(data.path, target, 1)
+    later = data.add(b"later")
+    back_up(data.path, target, 2)
+
+    restored = restore_as_the_manual_says(target, states_in(target)[0])
+
+    assert owner_hash_in(restored, later) == owner_hash_in(data.path, later) != ""
 
 
 @pytest.mark.parametrize(
