@@ -154,7 +154,7 @@ def read_focus(text: str) -> Point | None:
         return read_position(text, "fill")
     except InvalidProcessing as error:
         raise InvalidProcessing(
-            f"{error.detail} Or use focus, which is the image's own, auto, which finds the subject, face or faces."
+            f"{error.detail} Or use auto, which finds the subject, face, faces, or focus for the image's own point."
         ) from None
 
 
