@@ -46,8 +46,8 @@ def engine_is_running() -> bool:
 
 
 def rollback_file() -> str:
-    """Returns the runbook's `rollback.yml`."""
-    section = (ROOT / "docs/operations/runbook.md").read_text().partition("### Roll back")[2]
+    """Returns the upgrade page's `rollback.yml`."""
+    section = (ROOT / "docs/operations/upgrading.md").read_text().partition("## Roll back")[2]
     return str(re.findall(r"```yaml\n(.*?)```", section, re.S)[0])
 
 
