@@ -64,10 +64,17 @@ async def test_remake_goes_on_by_time_and_remove_spares_the_first(world):
 
     assert [await world.apply(plan), await world.apply(plan)] == [(3, 0, 1, 0), (0, 3, 1, 0)]
     assert await world.apply(Remove("default", RENDITIONS)) == (0, 0, 2, 0)
-    assert [await world.apply(Remove("thumb", RENDITIONS)), await world.apply(Remove("thumb", RENDITIONS))] == [
-        (2, 0, 0, 0),
-        (0, 2, 0, 0),
-    ]
+    removal = Remove("thumb", RENDITIONS, force=True)
+    assert [await world.apply(removal), await world.apply(removal)] == [(2, 0, 0, 0), (0, 2, 0, 0)]
+
+
+async def test_remove_spares_what_hides_an_area_unless_forced(world):
+    hiding = await world.stored(REDACTED)
+    await world.stored("blur:9")
+
+    assert await world.apply(Remove("thumb", RENDITIONS)) == (1, 0, 1, 0)
+    assert str(hiding.id) in "".join(world.lines)
+    assert await world.apply(Remove("thumb", RENDITIONS, force=True)) == (1, 1, 0, 0)
 
 
 async def test_filters(world):

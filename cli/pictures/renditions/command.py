@@ -211,6 +211,7 @@ def remake(
 def remove(
     name: NAME,
     yes: Annotated[bool, typer.Option("--yes", help="don't ask first")] = False,
+    force: Annotated[bool, typer.Option("--force", help="also remove renditions that hide an area or faces")] = False,
     dry_run: DRY_RUN = False,
     owner: OWNER = None,
     tag: TAGS = None,
@@ -228,7 +229,7 @@ def remove(
     from cli.pictures.renditions.session import Filters, Session
 
     session = Session(data, Filters(owner, tag, key_prefix, since, until), name)
-    plan = Remove(name, session.policy)
+    plan = Remove(name, session.policy, force)
     if dry_run:
         session.preview(plan, "removed")
         return

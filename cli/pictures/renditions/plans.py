@@ -23,6 +23,7 @@ from common.domain.images.image_keys import is_failed_replacement
 from common.domain.images.rendition import Rendition
 from common.domain.images.step_losses import content_left_by, loss_from
 from common.domain.processings.processing import Processing, parse
+from common.domain.visibility.hiding import PARTS, rendition_hides
 from common.domain.visibility.missed_areas import check_new_areas
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
@@ -153,10 +154,15 @@ class RemakeAll:
 
 @dataclass(frozen=True)
 class Remove:
-    """The plan that removes the rendition `name` from every image, and frees its picture."""
+    """The plan that removes the rendition `name` from every image, and frees its picture.
+
+    Attributes:
+        force: Also remove a rendition that hides an area or faces, which the image's links must then hide no longer.
+    """
 
     name: str
     policy: RenditionPolicy
+    force: bool = False
 
     def __call__(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
         renditions = image.named()
@@ -165,6 +171,8 @@ class Remove:
             report.unchanged += 1
         elif old.is_first and self.name == next(iter(renditions)):
             report.skipped.add("it is the image's first rendition")
+        elif rendition_hides(old) & PARTS and not self.force:
+            _report_skip(report, image, self.name, "it hides an area or faces")
         else:
             yield Task(image=image, old=old, start=partial(free_rendition, ports, image, self.name, self.policy))
 
