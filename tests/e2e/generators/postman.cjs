@@ -1,4 +1,4 @@
-// Follows docs/guides/first-steps.md: imports openapi.json, and changes only what a user of Postman would.
+// Follows docs/reference/api.md#in-postman: imports openapi.json, and changes only what a user of Postman would.
 const { readFileSync, writeFileSync } = require("node:fs")
 const { promisify } = require("node:util")
 const newman = require("newman")
