@@ -1,11 +1,14 @@
-"""From a release to this version and back, by the steps of runbook.md and upgrading.md in docs/operations."""
+"""From a release to this version and back, by the steps of the two upgrade pages in docs/operations."""
 
 import io
+import json
 import os
+import re
 import subprocess
 import time
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
+from itertools import cycle
 
 import httpx
 import pytest
@@ -17,7 +20,10 @@ from tests.support.polling import wait_until
 from tests.support.released import LAST_RELEASE, LAST_RELEASE_OF_1
 from tests.support.released.beside import within_major_version
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = pytest.mark.timeout(3600)
+
+FUTURE = "2999-01-01T00:00:00Z"
+PAST = "2001-01-01T00:00:00Z"
 
 
 def configure(stack):
@@ -73,12 +79,13 @@ class Traffic:
         with Image.open(io.BytesIO(self.stack.http.get(self.links[image_id]).raise_for_status().content)) as picture:
             assert picture.convert("RGB").getcolors() == [(160 * 120, self.colours[image_id])]
 
-    def during(self, *script):
+    def during(self, *script, also=lambda: None):
         with ThreadPoolExecutor(1) as thread:
             running = thread.submit(self.stack.script, *script)
             while not running.done():
                 self.upload()
                 self.check_link(next(reversed(self.links)))
+                also()
                 time.sleep(0.5)  # bounds the load
         assert running.result().returncode == 0, running.result().stdout + running.result().stderr
 
@@ -97,9 +104,121 @@ class Traffic:
             self.check_link(image_id)
 
 
-def upgrade_to(checkout, stack, traffic):
+class Shop:
+    """An account with an API key, whose source shows its uploads and a folder.
+
+    Each number stands for a file of its own.
+    """
+
+    def __init__(self, stack, folder):
+        self.stack = stack
+        self.origin = folder / "origin"
+        self.origin.mkdir()
+        self.origin.chmod(0o755)
+        sources = {"shop": {"origin": "/origin", "owner": "shop", "public": True}}
+        stack.environment["SOURCES"] = json.dumps(sources)
+        mount = folder / "origin.yml"
+        mount.write_text(json.dumps({"services": {"gateway": {"volumes": [f"{self.origin}:/origin:ro"]}}}))
+        stack.files.append(str(mount))
+        configure(stack)
+        self.put_at_origin("plain.png", 0)
+        stack.up()
+
+        key = stack.compose("exec", "-T", "gateway", "image-processor", "keys", "add", "backend", "--account", "shop")
+        self.headers = {"Authorization": f"Bearer {key.strip()}", "Prefer": "wait=30"}
+        self.widths = cycle(range(20, 320))
+
+    @staticmethod
+    def file(number):
+        return png(Image.new("RGB", (320, 240), (number, 0, 255)))
+
+    def put_at_origin(self, name, number):
+        (self.origin / name).write_bytes(self.file(number))
+        (self.origin / name).chmod(0o644)
+
+    def call(self, method, path, **request):
+        response = self.stack.http.request(method, f"/api/v1/{path}", headers=self.headers, **request)
+        assert response.is_success, response.text
+        return response.json()
+
+    def upload(self, number, **form):
+        added = self.call(
+            "POST", "images", files={"image": ("a.png", self.file(number))}, data={"processing": "resize:160"} | form
+        )
+        [image] = self.stack.wait_for(self.headers, [added["id"]])
+        assert image["status"] == "completed", image
+        return image
+
+    def change(self, image, **fields):
+        return self.call("PATCH", f"images/{image['id']}", json=fields)
+
+    def statuses(self, urls):
+        return {url: self.stack.http.get(url).status_code for url in urls}
+
+    def pictures(self, urls):
+        return {url: self.stack.http.get(url).raise_for_status().content for url in urls}
+
+    def ask_for_new_variants(self):
+        width = next(self.widths)
+        self.pictures([f"/s/shop/plain.png?w={width}", f"/s/shop/shoe.png?w={width}"])
+
+
+def use_release(shop):
+    """Returns the URLs of an earlier version, its successor and a source's pictures, and a link into the trash."""
+    earlier = shop.upload(1, key="shop/shoe.png")
+    current = shop.upload(2, key="shop/shoe.png", replace="true")
+    trashed = shop.upload(3, key="archive/trashed.png")
+    shop.change(trashed, trashed=True)
+    shown = [earlier["result"]["url"], current["result"]["url"], "/s/shop/shoe.png?w=10", "/s/shop/plain.png?w=10"]
+    return shown, trashed["result"]["url"]
+
+
+def use_new_features(shop):
+    """Returns the URLs that this version refuses, and those that it shows only with an area hidden."""
+    for name, number in {"trashed.png": 13, "down.png": 14, "alias.png": 14, "blocked.png": 15, "copy.png": 16}.items():
+        shop.put_at_origin(name, number)
+
+    embargoed = shop.upload(10, key="shop/embargoed.png", public_from=FUTURE)
+    expired = shop.upload(11, public_until=PAST)
+    shop.upload(12, key="shop/plate.png", processing="redact:100x100+0+0|resize:160")
+    shop.change(shop.upload(13, key="shop/trashed.png"), trashed=True)
+    for number, key in {14: "shop/down.png", 17: "shop/blocked.png"}.items():
+        shop.call("POST", f"images/{shop.upload(number, key=key)['id']}/takedown")
+    shop.pictures(["/s/shop/copy.png?w=10"])
+    [copy] = shop.call("GET", "images", params={"key": "shop/copy.png"})["items"]
+    shop.change(copy, public_until=PAST)
+
+    paths = [f"/s/shop/{name}.png?w=10" for name in ("embargoed", "trashed", "down", "alias", "blocked", "copy")]
+    return [embargoed["result"]["url"], expired["result"]["url"], *paths], ["/s/shop/plate.png?w=10"]
+
+
+def end_hidden_pictures(shop, folder):
+    """Runs the commands of the page's rollback, and clears the origin as an operator would. Returns the page's list."""
+    stack = shop.stack
+    section = (ROOT / "docs/operations/upgrading.md").read_text().partition("## Roll back")[2]
+    [program] = re.findall(r"```python\n(.*?)```", section, re.S)
+    listing, finding, ending = re.findall(r"```sh\n(.*?)```", section, re.S)
+    (folder / "list_hidden.py").write_text(program)
+    files = ":".join(str(stack.checkout / each) for each in stack.files)
+    environment = os.environ | stack.environment | {"COMPOSE_ENV_FILES": str(stack.env_file), "COMPOSE_FILE": files}
+
+    def run(commands):
+        shell = ["bash", "-eo", "pipefail", "-c", commands]
+        return subprocess.check_output(shell, cwd=folder, env=environment, stdin=subprocess.DEVNULL, text=True)
+
+    environment["IMAGE_PROCESSOR_KEY"] = run(f'{listing}printf %s "$IMAGE_PROCESSOR_KEY"')
+    lines = [line.split() for line in (folder / "hidden.txt").read_text().splitlines()]
+    found = run(finding.replace("/srv/shop", str(shop.origin)))
+    paths = [line[1].removeprefix("shop/") for line in lines if line[0] == "origin"]
+    for path in [*paths, *(line.split()[1] for line in found.splitlines())]:
+        (shop.origin / path).unlink(missing_ok=True)
+    run(ending.replace("localhost:3000", f"localhost:{stack.ports['GATEWAY_PORT']}"))
+    return lines
+
+
+def upgrade_to(checkout, stack, traffic, also=lambda: None):
     stack.checkout = checkout
-    traffic.during("upgrade")
+    traffic.during("upgrade", also=also)
     check_programs(stack, traffic)
 
 
@@ -125,21 +244,38 @@ def prometheus_image(stack):
 @within_major_version
 @pytest.mark.parametrize("commit", [LAST_RELEASE])
 def test_an_upgrade_and_a_rollback_under_traffic_lose_nothing(stack, tmp_path):
+    shop = Shop(stack, tmp_path)
     stack.up("--no-deps", "prometheus")
     release = stack.checkout
+    shown, trashed = use_release(shop)
+    pictures = shop.pictures(shown)
     traffic = Traffic(stack)
     traffic.check_all()
     traffic.during("backup", tmp_path / "backup")
     [sample] = wait_until(lambda: recorded(stack, time.time() - 10), "Prometheus to record the gateway", 120)
 
-    upgrade_to(ROOT, stack, traffic)
+    upgrade_to(ROOT, stack, traffic, also=shop.ask_for_new_variants)
     stack.up("--no-deps", "prometheus")
     upgraded = prometheus_image(stack)
+    assert shop.pictures(shown) == pictures
+    assert shop.statuses([trashed]) == {trashed: 404}
+
+    refused, covered = use_new_features(shop)
+    wait_until(lambda: set(shop.statuses(refused).values()) == {404}, "the gateway to refuse them all", 30)
+    licensed = shop.upload(20, public_until=FUTURE)
+    square = shop.upload(21, processing="resize:50x50:fill:focus")
+    pictures |= shop.pictures([licensed["result"]["url"], square["result"]["url"]])
+    shop.pictures(covered)
+    listed = end_hidden_pictures(shop, tmp_path)
+    assert [line[1] for line in listed if line[0] == "ends"] == [licensed["id"]]
 
     (release / "rollback.yml").write_text(rollback_file())
     stack.files.append("rollback.yml")
     configure(stack)
     upgrade_to(release, stack, traffic)
+    ended = [trashed, *refused, *covered]
+    assert shop.statuses(ended) == dict.fromkeys(ended, 404)
+    assert shop.pictures(pictures) == pictures
 
     # A later `up` needs the file too.
     stack.up()
