@@ -253,7 +253,7 @@ def follows_focus(step: Step) -> bool:
 
 
 def check_focus_may_move(processing: Processing) -> None:
-    """Raises InvalidProcessing if a `fill:focus` can't know where the focus is, or could uncover an area by moving."""
+    """Refuses a `fill:focus` that can't know where the focus is, or could uncover an area by moving."""
     for index, step in enumerate(processing.steps):
         if not follows_focus(step):
             continue
