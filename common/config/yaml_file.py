@@ -11,6 +11,10 @@ import yaml
 from common.errors import WrongConfiguration
 
 
+class _RepeatedKey(Exception):
+    """A mapping has a key twice. YAML would drop the first value."""
+
+
 class _TextLoader(yaml.SafeLoader):
     """Leaves values as text, like those of variables.
 
@@ -21,6 +25,17 @@ class _TextLoader(yaml.SafeLoader):
         f"tag:yaml.org,2002:{kind}": yaml.SafeLoader.construct_yaml_str
         for kind in ("bool", "int", "float", "timestamp")
     }
+
+    def compose_mapping_node(self, anchor: str | None) -> yaml.MappingNode:
+        mapping = super().compose_mapping_node(anchor)
+        lines: dict[str, int] = {}
+        for key, _ in mapping.value:
+            if isinstance(key, yaml.ScalarNode) and key.value != "<<":
+                line = key.start_mark.line + 1
+                if key.value in lines:
+                    raise _RepeatedKey(f"`{key.value}` in lines {lines[key.value]} and {line}")
+                lines[key.value] = line
+        return mapping
 
 
 def parse_yaml(path: Path, text: str) -> dict[object, object]:
@@ -33,6 +48,8 @@ def parse_yaml(path: Path, text: str) -> dict[object, object]:
         raise WrongConfiguration(
             "CONFIG_FILE", f"{path} is not valid YAML" + (f", see line {where.line + 1}" if where else "")
         ) from None
+    except _RepeatedKey as error:
+        raise WrongConfiguration("CONFIG_FILE", f"{path} has {error}. Join the two, or delete one") from None
     except RecursionError:
         raise WrongConfiguration(
             "CONFIG_FILE", f"{path} is nested too deeply. Check its brackets and indentation; see config.example.yaml"

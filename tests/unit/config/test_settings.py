@@ -103,6 +103,8 @@ def test_an_unknown_key_in_the_file_is_not_ignored(empty_folder: Path) -> None:
     [
         ("max_frames: 3\ngateway: port: 3\n", "config.yaml is not valid YAML, see line 2"),
         ("{", "config.yaml is not valid YAML"),
+        ("sources:\n  a: {}\nmax_frames: 3\nsources:\n  b: {}\n", "config.yaml has `sources` in lines 1 and 4. Join"),
+        ("sources:\n  a:\n    public: no\n    public: yes\n", "config.yaml has `public` in lines 3 and 4"),
         ("- max_frames\n", "config.yaml must be lines of NAME: VALUE"),
         ("max_frames\n", "config.yaml must be lines of NAME: VALUE"),
         ("3\n", "config.yaml must be lines of NAME: VALUE"),
