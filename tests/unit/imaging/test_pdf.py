@@ -152,6 +152,31 @@ def test_a_redaction_is_a_black_box(appearance, more, steps, box):
     assert (ImageChops.invert(image).getbbox(), ink(image, box)) == (box, 255)
 
 
+_TRIANGLE = "/Subtype /Polygon /Vertices [15 15 285 15 15 135]"
+
+
+@pytest.mark.parametrize(
+    ("shape", "colours"),
+    [
+        (f"{_TRIANGLE} /IC [0]", [(0, 0, 0), WHITE]),
+        (f"{_TRIANGLE} /IC [0 0 1] /C [1 0 0] /BS <</W 0>>", [BLUE, WHITE]),
+        (f"{_TRIANGLE} /IC [0 0 1] /CA 0.2", [(204, 204, 255), WHITE]),
+        (f"{_TRIANGLE} /IC [] /C [1 0 0]", [WHITE, WHITE]),
+        (f"{_TRIANGLE} /C [1 0 0] /BS <</W 100>>", [RED, WHITE]),
+        (f"{_TRIANGLE} /IC [0] /F 2", [WHITE, WHITE]),
+        (f"{_TRIANGLE} /IC [0] /AP <</N 3 0 R>>", [GREEN, GREEN]),
+        ("/Subtype /Line /L [0 45 300 45] /C [0 0 1] /BS <</W 20>>", [BLUE, WHITE]),
+        ("/Subtype /PolyLine /Vertices [15 135 15 15 285 15] /IC [0]", [WHITE, WHITE]),
+        ("/Subtype /PolyLine /Vertices [15 135 15 45 285 45] /C [1 0 0] /Border [0 0 20]", [RED, WHITE]),
+        ("/Subtype /Polygon /Vertices [] /IC [0]", [WHITE, WHITE]),
+    ],
+)
+def test_a_line_or_a_polygon_without_an_appearance_covers_what_lies_below(shape, colours):
+    look = stream("0 1 0 rg 0 0 1 1 re f", "/Subtype /Form /BBox [0 0 1 1]")
+    image = drawn(pdf(page("", more=f"/Annots [<<{shape} /Rect [0 0 300 150]>>]"), objects=[look])).convert("RGB")
+    assert [image.getpixel((100, 140)), image.getpixel((380, 20))] == colours
+
+
 @pytest.mark.parametrize("steps", ["resize:40", "resize:200", "rotate:90|resize:30x30:fill"])
 def test_a_thumbnail_with_thin_lines_is_as_light_as_the_page(steps):
     data = pdf(page("0.1 w " + " ".join(f"{x} 0 m {x} 150 l" for x in range(0, 300, 5)) + " S"))

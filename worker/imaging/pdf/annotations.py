@@ -10,7 +10,11 @@ from worker.imaging.pdf.placement import Placement
 
 _BLACK = 0xFF000000
 _UNKNOWN_FIELD = -1
-_STAMP = (ctypes.c_ushort * 6)(*b"Stamp")
+
+
+def wide_text(text: str) -> ctypes.Array[ctypes.c_ushort]:
+    """Returns an ASCII text as PDFium takes it."""
+    return (ctypes.c_ushort * (len(text) + 1))(*text.encode("ascii"))
 
 
 def annotations_of(page: Any, *subtypes: int) -> Iterator[Any]:
@@ -33,7 +37,7 @@ def show_unknown_fields(page: Any, forms: Any) -> None:
     library = pdfium()
     for field in annotations_of(page, library.FPDF_ANNOT_WIDGET):
         if library.FPDFAnnot_GetFormFieldType(forms, field) == _UNKNOWN_FIELD:
-            library.FPDFAnnot_SetStringValue(field, b"Subtype", _STAMP)
+            library.FPDFAnnot_SetStringValue(field, b"Subtype", wide_text("Stamp"))
 
 
 def cover_redactions(bitmap: Any, canvas: Size, page: Any, placement: Placement) -> None:

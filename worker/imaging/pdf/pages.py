@@ -27,6 +27,7 @@ from worker.imaging.pdf.font_callbacks import choosing_fonts
 from worker.imaging.pdf.library import pdfium
 from worker.imaging.pdf.missing_glyphs import LetterSurvey
 from worker.imaging.pdf.placement import Placement
+from worker.imaging.pdf.shapes import show_bare_shapes
 from worker.imaging.pdf.substitute_fonts import choose_substitute
 from worker.imaging.vector_steps import View
 
@@ -189,6 +190,7 @@ def _render(page: Any, forms: Any, canvas: Size, placement: Placement) -> bytear
     flags = library.FPDF_ANNOT | library.FPDF_RENDER_LIMITEDIMAGECACHE
     try:
         show_unknown_fields(page, forms)
+        show_bare_shapes(page, bitmap)
         library.FPDFBitmap_FillRect(bitmap, 0, 0, width, height, _WHITE)
         library.FPDF_RenderPageBitmap(bitmap, page, *placement, flags)
         if forms:
