@@ -26,6 +26,7 @@ CHANGES = {READABLE: 14, DAMAGED: 3, NO_PICTURE: 1, DELETED: 2}
 BRIEF_404 = "brief 404s"
 HALF_FILE = "half files"
 FORBIDDEN = "403s"
+STILL_UNREADABLE = "a second unreadable file in a row"
 FAILURES = ("errors", "hangs", "cut bodies", "closed connections", BRIEF_404, HALF_FILE)
 # How long a gateway remembers that a path has no picture, with the run's `max_age`.
 REMEMBERED_SECONDS = 5
@@ -44,7 +45,7 @@ class Origin(ThreadingHTTPServer):
 
     `failure`: one of FAILURES, or None. `done`: the changes and failed responses.
 
-    `lapses`: when a path last got a BRIEF_404, a HALF_FILE or a FORBIDDEN, by the path and that kind.
+    `lapses`: when a path last got a BRIEF_404, a HALF_FILE, a FORBIDDEN or a STILL_UNREADABLE, by path and kind.
     """
 
     request_queue_size = 128
@@ -57,6 +58,15 @@ class Origin(ThreadingHTTPServer):
         self.done = Counter()
         self.lapses = {}
         self.closing = threading.Event()
+        self._unreadable_paths = set()
+
+    def note_sent_file(self, path: int, *, is_readable: bool) -> None:
+        if is_readable:
+            self._unreadable_paths.discard(path)
+        elif path in self._unreadable_paths:
+            self.lapses[path, STILL_UNREADABLE] = time.monotonic()
+        else:
+            self._unreadable_paths.add(path)
 
     def change(self, dice: random.Random, seconds_left: float) -> None:
         """A path that has no picture gets one only if gateways will have forgotten that by the run's end."""
@@ -96,6 +106,8 @@ class _Handler(BaseHTTPRequestHandler):
         is_known = self.headers["If-None-Match"] == tag and not is_cut
         body = b"" if is_known else content_of(kind, path, number)
         body = body[: len(body) // 2] if is_half else body
+        if not is_known and not is_cut:
+            self.server.note_sent_file(path, is_readable=kind == READABLE and not is_half)
         self.send_response(304 if is_known else 200)
         self.send_header("ETag", tag)
         if not is_known:

@@ -29,6 +29,7 @@ from tests.support.chaos.origin import (
     PATHS,
     READABLE,
     REMEMBERED_SECONDS,
+    STILL_UNREADABLE,
     Origin,
     identify,
 )
@@ -228,6 +229,9 @@ class Visitors:
         if status == "404" and any(began - end < AFTERMATH_SECONDS for end in deletions.values()):
             return None
         if status == "404" and self._was_withdrawn(path, began):
+            return None
+        # An old picture stands in for an unreadable file only until the next fetch.
+        if status == "415" and self._has_lapsed(path, STILL_UNREADABLE, began):
             return None
         if shown is not None and shown > max(deletions, default=-1):
             return UNAVAILABLE if status != "500" else WRONG
