@@ -142,6 +142,9 @@ def test_it_moves_to_postgresql_18_and_keeps_the_old_volume(stack, backup, tmp_p
         del stack.environment["COMPOSE_FILE"]
         docker("volume", "rm", "--force", f"{stack.project}_postgres-18")
         stack.up()
+        stack.compose("run", "--rm", "-T", "worker", "claim-bucket")
+    findings = stack.compose("exec", "-T", "worker", "image-processor", "doctor", "--json")
+    assert "the store belongs to this database" in findings
     assert sql(stack, "SELECT count(*) FROM images") == images
     assert stack.secret("administrator_password") == backup.password
     assert stack.content(stack.as_user(), backup.image["id"]) == backup.result
