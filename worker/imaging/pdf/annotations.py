@@ -7,14 +7,10 @@ from typing import Any
 from common.formats import Size
 from worker.imaging.pdf.library import pdfium
 from worker.imaging.pdf.placement import Placement
+from worker.imaging.pdf.wide_texts import wide_text
 
 _BLACK = 0xFF000000
 _UNKNOWN_FIELD = -1
-
-
-def wide_text(text: str) -> ctypes.Array[ctypes.c_ushort]:
-    """Returns an ASCII text as PDFium takes it."""
-    return (ctypes.c_ushort * (len(text) + 1))(*text.encode("ascii"))
 
 
 def annotations_of(page: Any, *subtypes: int) -> Iterator[Any]:

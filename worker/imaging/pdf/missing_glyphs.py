@@ -14,6 +14,7 @@ from typing import Any
 from worker.imaging.pdf.annotations import annotations_of
 from worker.imaging.pdf.library import pdfium
 from worker.imaging.pdf.substitute_fonts import BUILT_IN_LETTERS, FontRequest, family_of
+from worker.imaging.pdf.wide_texts import decode_buffer
 from worker.imaging.text import fonts
 
 # The survey reads only this many characters, to bound its time and memory. A newspaper's page has about 30,000.
@@ -78,7 +79,7 @@ def _texts_on_page(page: Any) -> Iterator[tuple[Any, str]]:
         # A character takes up to two UTF-16 units, and a null ends the text.
         buffer = (ctypes.c_ushort * (2 * count + 1))()
         units = library.FPDFText_GetText(text_page, 0, count, buffer)
-        if _needs_substitute(_decode_buffer(buffer, size_bytes=2 * units)):
+        if _needs_substitute(decode_buffer(buffer, size_bytes=2 * units)):
             yield from _group_by_text_object(text_page, count)
     finally:
         library.FPDFText_ClosePage(text_page)
@@ -111,17 +112,10 @@ def _texts_in_annotations(page: Any, forms: Any) -> Iterator[tuple[Any, str]]:
             size = library.FPDFAnnot_GetFormFieldValue(forms, annotation, buffer, ctypes.sizeof(buffer))
         else:
             size = library.FPDFAnnot_GetStringValue(annotation, b"Contents", buffer, ctypes.sizeof(buffer))
-        text = "".join(set(_decode_buffer(buffer, size)))
+        text = "".join(set(decode_buffer(buffer, size)))
         if _needs_substitute(text):
             for index in range(library.FPDFAnnot_GetObjectCount(annotation)):
                 yield library.FPDFAnnot_GetObject(annotation, index), text
-
-
-def _decode_buffer(buffer: Any, size_bytes: int) -> str:
-    """Returns the text that PDFium has written, or "" if the buffer was too small and PDFium left it untouched."""
-    if not 0 < size_bytes <= ctypes.sizeof(buffer):
-        return ""
-    return ctypes.string_at(buffer, size_bytes).decode("utf-16-le", "ignore")
 
 
 def _needs_substitute(text: str) -> bool:

@@ -8,11 +8,15 @@ import ctypes
 import re
 from typing import Any
 
-from worker.imaging.pdf.annotations import annotations_of, wide_text
+from worker.imaging.pdf.annotations import annotations_of
 from worker.imaging.pdf.library import pdfium
+from worker.imaging.pdf.wide_texts import decode_buffer, wide_text
 
 # Holds a shape's outline while it is a square.
 _OUTLINE_KEY = b"ImageProcessorOutline"
+# PDF's operators that close a path, and that draw its line without filling it.
+_CLOSE = "h"
+_STROKE = "S"
 # The end of a square's appearance: its rectangle, and the operator that paints it.
 _RECTANGLE = re.compile(r"(?:\S+ ){4}re (?P<paint>\S+)\s*$")
 
@@ -47,10 +51,13 @@ def _outline_of(shape: Any) -> str:
     else:
         points = (library.FS_POINTF * library.FPDFAnnot_GetVertices(shape, None, 0))()
         library.FPDFAnnot_GetVertices(shape, points, len(points))
+    if not points:
+        return ""
 
-    operators = [f"{point.x:f} {point.y:f} {'l' if index else 'm'}" for index, point in enumerate(points)]
-    if operators and subtype == library.FPDF_ANNOT_POLYGON:
-        operators.append("h")
+    start, *corners = (f"{point.x:f} {point.y:f}" for point in points)
+    operators = [f"{start} m", *(f"{corner} l" for corner in corners)]
+    if subtype == library.FPDF_ANNOT_POLYGON:
+        operators.append(_CLOSE)
     return " ".join(operators)
 
 
@@ -64,7 +71,7 @@ def _replace_rectangle(square: Any) -> None:
 
     outline = _read_text(library.FPDFAnnot_GetStringValue, square, _OUTLINE_KEY)
     # A line has an inner colour only for its arrowheads.
-    paint = rectangle["paint"] if outline.endswith("h") else "S"
+    paint = rectangle["paint"] if outline.endswith(_CLOSE) else _STROKE
     library.FPDFAnnot_SetAP(square, mode, wide_text(f"{appearance[: rectangle.start()]}{outline} {paint}"))
 
 
@@ -72,4 +79,4 @@ def _read_text(getter: Any, annotation: Any, key: bytes | int) -> str:
     size_bytes = getter(annotation, key, None, 0)
     buffer = (ctypes.c_ushort * (size_bytes // 2))()
     getter(annotation, key, buffer, size_bytes)
-    return "".join(map(chr, buffer[:-1]))
+    return decode_buffer(buffer, size_bytes).removesuffix("\0")
