@@ -30,6 +30,7 @@ class _TextLoader(yaml.SafeLoader):
         mapping = super().compose_mapping_node(anchor)
         lines: dict[str, int] = {}
         for key, _ in mapping.value:
+            # Each `<<` merges another mapping into this one, so none is dropped.
             if isinstance(key, yaml.ScalarNode) and key.value != "<<":
                 line = key.start_mark.line + 1
                 if key.value in lines:
