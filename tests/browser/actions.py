@@ -5,6 +5,7 @@ from pathlib import Path
 
 from playwright.sync_api import FilePayload, Locator, Page, expect
 
+from tests.browser.interception import intercept
 from tests.support.pictures import photo_jpeg
 
 PHOTO = photo_jpeg(240, 180)
@@ -44,9 +45,7 @@ UPLOADS = re.compile("/api/v1/images$")
 
 
 def refuse_once(page: Page, address: re.Pattern[str]) -> None:
-    # When a page's last route expires, Playwright may lose the event of the next request. So one route stays.
-    page.route(address, lambda route: route.continue_())
-    page.route(address, lambda route: route.fulfill(status=401, body="{}"), times=1)
+    intercept(page, address, lambda route: route.fulfill(status=401, body="{}"), times=1)
 
 
 ROOT = Path(__file__).parents[2]

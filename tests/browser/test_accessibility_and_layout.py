@@ -9,6 +9,7 @@ from playwright.sync_api import Page, Route, expect
 
 from tests.browser.accessibility import COLOUR_RULES, assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, expect_done, file, row, send
+from tests.browser.interception import intercept
 from tests.support.stack import Stack
 
 
@@ -93,7 +94,7 @@ def test_only_what_is_near_the_window_is_drawn(page: Page, stack: Stack) -> None
         items = [made | {"id": f"{99999 - number}{made['id'][5:]}"} for number in range(first, first + 100)]
         route.fulfill(body=json.dumps({"items": items, "next_cursor": str(first + 100) if first < 400 else None}))
 
-    page.route(re.compile(r"/api/v1/images\?"), list_page)
+    intercept(page, re.compile(r"/api/v1/images\?"), list_page)
     page.goto(stack.url)
     page.evaluate("""async () => {
         while (document.querySelectorAll(".row").length < 500) {

@@ -5,6 +5,7 @@ from playwright.sync_api import expect
 from common.domain.accounts.audit import Action
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import row
+from tests.browser.interception import intercept
 from tests.browser.library_view import stored
 from tests.browser.other_views import open_as_admin, search
 
@@ -80,9 +81,11 @@ def test_namesakes_are_told_apart_and_found_by_name(page, stack):
             json={"items": [entry | {"actor": f"user:{each}"} for each in ids if each in url or "actor=" not in url]}
         )
 
-    page.route("**/api/v1/audit?*", list_entries)
-    page.route(
-        "**/api/v1/names?*", lambda route: route.fulfill(json={"items": people if "img" in route.request.url else []})
+    intercept(page, "**/api/v1/audit?*", list_entries)
+    intercept(
+        page,
+        "**/api/v1/names?*",
+        lambda route: route.fulfill(json={"items": people if "img" in route.request.url else []}),
     )
     page.set_viewport_size(PHONE)
     open_as_admin(page, f"{stack.url}/?view=activity")
@@ -108,7 +111,7 @@ def test_the_keyboard_reads_older_entries_after_a_failure_and_names_stay_text(pa
         {"json": {"items": [entry | {"action": "later.action", "target": MARKUP}], "next_cursor": None}},
         {"json": {"items": [], "next_cursor": None}},
     ]
-    page.route("**/api/v1/audit?*", lambda route: route.fulfill(**responses.pop(0)))
+    intercept(page, "**/api/v1/audit?*", lambda route: route.fulfill(**responses.pop(0)))
     page.set_viewport_size(PHONE)
     open_as_admin(page, stack.url)
     page.get_by_role("link", name="Activity").press("Enter")

@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 
 from tests.browser.actions import row, visit
 from tests.browser.conftest import WINDOW
+from tests.browser.interception import intercept
 from tests.browser.library_view import stored
 from tests.browser.other_views import open_as_admin, search
 
@@ -90,7 +91,7 @@ def test_a_page_from_the_back_forward_cache_is_not_shown_to_the_next_person(cach
     stored(stack, "plan.jpg", key="merger/plan.jpg")
     page.add_init_script("addEventListener('pageshow', (it) => it.persisted && localStorage.setItem('cached', 'yes'))")
     # An open stream may keep a page out of the cache.
-    page.route("**/api/v1/events*", lambda route: route.abort())
+    intercept(page, "**/api/v1/events*", lambda route: route.abort())
     page.goto(f"{stack.url}/?folder=merger/&q=plan")
     expect(page.locator("#search")).to_have_value("plan")
     become(page, "other")

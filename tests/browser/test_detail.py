@@ -14,6 +14,7 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, file, visit
 from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
+from tests.browser.interception import intercept
 from tests.browser.services import embedded, emptied
 from tests.support import pictures
 from tests.support.polling import wait_until
@@ -264,7 +265,7 @@ def test_with_presets_only_the_list_retries(page, strict):
     image = stored(strict, "failed.jpg", "@thumb")
     image |= {"status": "failed", "error": {"code": "attempts-exhausted", "detail": "Every worker died."}}
     image["renditions"][image["rendition"]] |= {"status": "failed", "result": None}
-    page.route("**/api/v1/images?*", lambda route: route.fulfill(json=route.fetch().json() | {"items": [image]}))
+    intercept(page, "**/api/v1/images?*", lambda route: route.fulfill(json=route.fetch().json() | {"items": [image]}))
     page.goto(strict.url)
 
     with page.expect_response("**/retry") as retried:
@@ -310,7 +311,7 @@ def test_a_download_ends_as_its_content_type_says(page, stack):
 def test_a_picture_that_is_finished_while_it_opens(page, stack):
     made = stored(stack, "meanwhile.jpg")
     earlier = made | {"status": "processing", "renditions": {"default": {"status": "processing", "hides": []}}}
-    page.route(f"**/api/v1/images/{made['id']}", lambda route: route.fulfill(json=earlier), times=1)
+    intercept(page, f"**/api/v1/images/{made['id']}", lambda route: route.fulfill(json=earlier), times=1)
 
     opened(page, stack, made)
 
@@ -323,8 +324,8 @@ def test_a_late_response_does_not_undo_a_newer_one(page, stack):
     held = []
     address = f"**/api/v1/images/{image['id']}"
     # Opening asks twice. The later route is used first.
-    page.route(address, lambda route: held.append(route), times=1)
-    page.route(address, lambda route: route.fulfill(json=image), times=1)
+    intercept(page, address, lambda route: held.append(route), times=1)
+    intercept(page, address, lambda route: route.fulfill(json=image), times=1)
     visit(page, f"{stack.url}/#{image['id']}")
     wait_until(lambda: page.title() and held, "the second request")
     stack.http.put(
@@ -343,14 +344,14 @@ def test_a_late_response_does_not_undo_a_newer_one(page, stack):
 def test_it_goes_on_after_the_service_was_unavailable(page, stack):
     image = stored(stack, "unavailable.jpg", "resize:400")
     parts = re.compile(f"/i/|{image['id']}/(links|original)")
-    page.route(parts, lambda route: route.fulfill(status=400, body="{}"))
+    intercept(page, parts, lambda route: route.fulfill(status=400, body="{}"))
     detail = opened(page, stack, image)
     expect(detail).to_contain_text("The picture can't be loaded.")
     page.unroute(parts)
     detail.get_by_role("button", name="Try again").click()
     expect(page.locator("#large img")).to_have_js_property("naturalWidth", 400)
 
-    page.route(f"**/{image['id']}", lambda route: route.fulfill(status=400, json={"detail": "Not now."}), times=1)
+    intercept(page, f"**/{image['id']}", lambda route: route.fulfill(status=400, json={"detail": "Not now."}), times=1)
     detail.get_by_label("Alt text").fill("Kept")
     detail.get_by_label("Alt text").press("Enter")
     detail.get_by_role("button", name="Save again").click()

@@ -4,6 +4,7 @@ import zipfile
 
 from playwright.sync_api import expect
 
+from tests.browser.interception import intercept
 from tests.browser.library_view import SMALL, stored
 
 
@@ -26,6 +27,6 @@ def test_a_selection_downloads_as_one_zip(page, stack):
             "shoes/zipped-red.jpg": SMALL,
         }
 
-    page.route("**/api/v1/archives", lambda route: route.abort())
+    intercept(page, "**/api/v1/archives", lambda route: route.abort())
     button.click()
     expect(page.get_by_text("Nothing was downloaded.")).to_be_visible()

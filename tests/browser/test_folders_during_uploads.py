@@ -6,6 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.actions import PHOTO, UPLOADS, expect_done, file, row, send, visit
+from tests.browser.interception import intercept
 from tests.browser.library_view import choose, keys_below, stored, type_folder
 from tests.browser.other_views import enter, keys
 from tests.support.forked import ForkedServer
@@ -14,7 +15,7 @@ from tests.support.forked import ForkedServer
 def hold_first_upload(page, *files):
     """Sends the files, and returns a list with the first upload's route."""
     held = []
-    page.route(UPLOADS, lambda route: held.append(route) if not held else route.continue_())
+    intercept(page, UPLOADS, lambda route: held.append(route) if not held else route.continue_())
     with page.expect_request(UPLOADS):
         send(page, *files)
     return held
@@ -56,7 +57,7 @@ def test_files_wait_for_a_folder_that_is_being_renamed(page, stack):
     image = stored(stack, "there.jpg", key="old/there.jpg")
     visit(page, f"{stack.url}/?folder=old")
     held = []
-    page.route(f"**/images/{image['id']}", lambda route: held.append(route), times=1)
+    intercept(page, f"**/images/{image['id']}", lambda route: held.append(route), times=1)
     choose(page, "Rename or move")
     with page.expect_request(f"**/images/{image['id']}"):
         type_folder(page, "new")

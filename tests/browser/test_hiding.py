@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 
 from tests.browser.actions import file, visit
 from tests.browser.detail_view import SMALL, copied, halves, listed, opened, read, stored
+from tests.browser.interception import intercept
 from tests.support.polling import wait_until
 
 GREEN = (0, 255, 0)
@@ -47,7 +48,7 @@ def show_as(page, name, fields):
             image["renditions"][name] |= fields
         route.fulfill(response=response, json=content)
 
-    page.route(re.compile(r"/api/v1/images(/[\da-f-]{36})?(\?|$)"), answer)
+    intercept(page, re.compile(r"/api/v1/images(/[\da-f-]{36})?(\?|$)"), answer)
 
 
 @pytest.mark.parametrize("state", ["queued", "being remade"])
@@ -69,8 +70,10 @@ def test_a_hiding_size_is_copied_before_it_is_made(page, shop, state):
 def test_a_hiding_size_is_copied_although_the_list_is_older(page, shop):
     image = plate(shop, "untold.png")
     keep(shop, image, "safe", HIDING)
-    page.route(
-        re.compile(r"/api/v1/images\?"), lambda route: route.fulfill(json=route.fetch().json() | {"items": [image]})
+    intercept(
+        page,
+        re.compile(r"/api/v1/images\?"),
+        lambda route: route.fulfill(json=route.fetch().json() | {"items": [image]}),
     )
     visit(page, shop.url)
 

@@ -11,6 +11,7 @@ import pytest
 from playwright.sync_api import Page, Route, expect
 
 from tests.browser.actions import PHOTO, UPLOADS, expect_done, file, refuse_once, row, send, visit
+from tests.browser.interception import intercept
 from tests.browser.services import embedded
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
@@ -40,7 +41,8 @@ def test_the_page_stops_asking_when_a_fresh_token_is_refused(page: Page, stack: 
     streams = list[Route]()
     asked = list[str]()
     page.clock.install()
-    page.route(
+    intercept(
+        page,
         "**/api/v1/events*",
         lambda route: route.continue_() if "json" in route.request.headers["accept"] else streams.append(route),
     )
@@ -49,7 +51,7 @@ def test_the_page_stops_asking_when_a_fresh_token_is_refused(page: Page, stack: 
     wait_until(lambda: page.title() and streams, "the stream")
     page.on("request", lambda request: asked.append(request.url))
     problem = {"type": f"urn:image-processor:problem:{slug}", "detail": "Not <b>you</b>."}
-    page.route("**/api/**", lambda route: route.fulfill(status=status, json=problem))
+    intercept(page, "**/api/**", lambda route: route.fulfill(status=status, json=problem))
     streams[0].fulfill(status=status, json=problem)
 
     expect(page.get_by_text("The service refused your login: Not <b>you</b>.")).to_be_visible()
@@ -81,8 +83,10 @@ def test_the_service_becomes_unavailable_and_recovers(page: Page, own_stack: Sta
 
 
 def test_an_upload_ends_while_events_are_held_back(page: Page, stack: Stack) -> None:
-    page.route(
-        "**/api/v1/events*", lambda route: route.continue_() if "json" in route.request.headers["accept"] else None
+    intercept(
+        page,
+        "**/api/v1/events*",
+        lambda route: route.continue_() if "json" in route.request.headers["accept"] else None,
     )
     visit(page, stack.url)
 
@@ -99,7 +103,7 @@ def test_an_event_that_comes_before_the_response_adds_no_second_row(
     name = f"early-{rows}.jpg"
     user = stack.as_user()
     held = list[Route]()
-    page.route(UPLOADS, held.append)
+    intercept(page, UPLOADS, held.append)
     page.goto(stack.url)
     with page.expect_request(UPLOADS):
         send(page, file(name))
@@ -147,7 +151,7 @@ def test_without_a_stream_it_asks_and_events_of_images_that_are_gone_hold_up_not
             found["items"].insert(0, {"id": found["next"], "type": kind, "data": {key: str(uuid4())}})
         route.fulfill(json=found)
 
-    page.route("**/api/v1/events*", with_those_events_first)
+    intercept(page, "**/api/v1/events*", with_those_events_first)
     page.goto(stack.url)
     expect(page.get_by_text("Live updates don't get through")).to_be_visible()
 
@@ -159,7 +163,7 @@ def test_without_a_stream_it_asks_and_events_of_images_that_are_gone_hold_up_not
 
 def test_leaving_during_an_upload_asks_first(page: Page, stack: Stack) -> None:
     held: list[Route] = []
-    page.route(UPLOADS, held.append)
+    intercept(page, UPLOADS, held.append)
     page.goto(stack.url)
     with page.expect_request(UPLOADS):
         send(page, file("held.jpg"))

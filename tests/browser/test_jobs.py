@@ -19,6 +19,7 @@ from common.domain.images.rendition import AskedBy
 from common.usecases.announce import announce
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import PHOTO, row
+from tests.browser.interception import intercept
 from tests.browser.services import emptied, migrated_services
 from tests.support.builders import cause, rendition_of, several
 from tests.support.forked import ForkedStack
@@ -178,7 +179,7 @@ def test_a_list_has_pages_and_shows_any_text(page, gateway):
 
     ids = [gateway.add("shop", f"{number}.jpg") for number in range(27)]
     gateway.claim(ids[0])
-    page.route("**/jobs?state=running*", with_markup)
+    intercept(page, "**/jobs?state=running*", with_markup)
     page.set_viewport_size({"width": 320, "height": 660})
     page.goto(f"{gateway.url}/?view=workers&jobs=waiting")
     for name, rows in ("Next page", 1), ("Previous page", 25):
@@ -208,8 +209,8 @@ def test_a_long_cancellation_shows_progress_and_survives_an_error_and_a_reload(p
         else:
             held.append(route)
 
-    page.route("**/cancellations", respond)
-    page.route("**/retries", respond)
+    intercept(page, "**/cancellations", respond)
+    intercept(page, "**/retries", respond)
     page.goto(f"{gateway.url}/?view=workers&jobs=waiting&owner=shop")
     page.locator("#cancel-listed").click()
     with page.expect_request(lambda request: request.post_data_json == {"owner": "shop", "cursor": "more"}):
@@ -274,7 +275,7 @@ def test_each_cancellation_has_an_undo_of_its_own(page, gateway, is_interrupted)
             route.fulfill(json=route.fetch(post_data=body | {"dry_run": True}).json() | {"next_cursor": "more"})
 
     if is_interrupted:
-        page.route("**/cancellations", lose_second_page, times=4)
+        intercept(page, "**/cancellations", lose_second_page, times=4)
     page.set_viewport_size({"width": 320, "height": 660})
     page.goto(f"{gateway.url}/?view=workers&jobs=waiting&owner=shop")
     for count, name in enumerate(["a.jpg", "b.jpg"], 1):
@@ -299,7 +300,9 @@ def test_each_cancellation_has_an_undo_of_its_own(page, gateway, is_interrupted)
 def test_each_view_names_the_owner_and_is_one_click_away(page, gateway):
     gateway.add("shop", "a.jpg")
     label = f"{MARKUP} (shop)"
-    page.route("**/api/v1/names?id=shop", lambda route: route.fulfill(json={"items": [{"id": "shop", "name": MARKUP}]}))
+    intercept(
+        page, "**/api/v1/names?id=shop", lambda route: route.fulfill(json={"items": [{"id": "shop", "name": MARKUP}]})
+    )
     page.set_viewport_size({"width": 1240, "height": 900})
     page.goto(f"{gateway.url}/?view=activity")
 
@@ -333,7 +336,7 @@ def lose_responses(page, path, lose):
             lost.append(route.fetch())
             lose(route)
 
-    page.route(f"**/{path}", respond)
+    intercept(page, f"**/{path}", respond)
 
 
 def cancel_two_beside_an_earlier_one(page, gateway):

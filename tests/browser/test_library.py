@@ -4,6 +4,7 @@ from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CUT_OFF, PHOTO, expect_done, file, row, send
+from tests.browser.interception import intercept
 from tests.browser.library_view import keys_below, retag, stored
 
 MARKUP = '<img src=x onerror="alert(1)">&amp;'
@@ -142,8 +143,10 @@ def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
         name, tag, folder = ways[number % 4]
         stack.upload(user, PHOTO, name, processing="none", key=f"{folder}{number}", **({"tag": tag} if tag else {}))
     other = stored(stack, "kettle.jpg")
-    page.route("**/links", lambda route: route.abort())
-    page.route("**/images?*", lambda route: route.continue_(url=route.request.url.replace("limit=100", "limit=10")))
+    intercept(page, "**/links", lambda route: route.abort())
+    intercept(
+        page, "**/images?*", lambda route: route.continue_(url=route.request.url.replace("limit=100", "limit=10"))
+    )
     # The page reads only what is near the window, so a small one needs fewer pictures.
     page.set_viewport_size({"width": 800, "height": 600})
     page.goto(stack.url)
@@ -157,7 +160,7 @@ def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
     selection = page.get_by_role("region", name="Selection", exact=True)
     expect(selection).to_contain_text("48 selected")
     refused = page.locator(".pick").first.get_attribute("value")
-    page.route(f"**/images/{refused}", lambda route: route.fulfill(status=403, json={"detail": "Not this one."}))
+    intercept(page, f"**/images/{refused}", lambda route: route.fulfill(status=403, json={"detail": "Not this one."}))
     selection.get_by_role("button", name="Delete").click()
 
     report = page.get_by_role("region", name="Work on the selection")

@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.detail_view import opened, stored
+from tests.browser.interception import intercept
 
 
 def test_the_playground_goes_on_after_it_was_opened_without_a_network(page, stack):
@@ -32,7 +33,7 @@ def test_the_page_says_that_a_script_didnt_load_and_reloads(browser, stack, brea
     # The fixture `page` fails a test whose scripts don't load.
     with browser.new_context() as context:
         page = context.new_page()
-        page.route("**/static/words.js", break_it)
+        intercept(page, "**/static/words.js", break_it)
         page.goto(stack.url)
         notice = page.get_by_role("alert").filter(has_text="This page didn't load completely")
         expect(notice).to_be_visible()

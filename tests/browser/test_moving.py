@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import PHOTO, file, row, send, visit
+from tests.browser.interception import intercept
 from tests.browser.library_view import choose, keys_below, type_folder
 
 ODD = "<b>Été #1 100%"
@@ -105,8 +106,9 @@ def test_a_folder_is_renamed_despite_refusals_then_downloaded_and_deleted(page, 
     report = page.get_by_role("region", name="Moving")
     dialog = page.get_by_role("dialog")
     limited = {"status": 429, "headers": {"Retry-After": "0"}, "json": {"detail": "Too many."}}
-    page.route(f"**/images/{images[0]['id']}", lambda route: route.fulfill(**limited), times=1)
-    page.route(
+    intercept(page, f"**/images/{images[0]['id']}", lambda route: route.fulfill(**limited), times=1)
+    intercept(
+        page,
         f"**/images/{images[1]['id']}",
         lambda route: route.fulfill(status=422, json={"detail": "Not this one."}),
         times=1,
@@ -155,8 +157,10 @@ def test_an_admin_renames_the_folder_of_one_owner(page, stack):
 
 def test_a_sources_copy_stays_and_the_menu_fits_a_phone(page, stack):
     image = stored(stack, "copies/a.jpg")
-    page.route(
-        "**/images?*", lambda route: route.fulfill(json={"items": [image | {"is_copy": True}], "next_cursor": None})
+    intercept(
+        page,
+        "**/images?*",
+        lambda route: route.fulfill(json={"items": [image | {"is_copy": True}], "next_cursor": None}),
     )
     page.set_viewport_size({"width": 360, "height": 700})
     visit(page, f"{stack.url}/?folder=copies")

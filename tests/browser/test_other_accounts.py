@@ -5,6 +5,7 @@ from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import PHOTO, visit
+from tests.browser.interception import intercept
 from tests.browser.library_view import choose, retag, type_folder
 
 ADMIN = "admin-user"
@@ -248,8 +249,8 @@ def test_trying_again_asks_in_the_list_and_in_the_opened_picture(page, stack):
     image = stored(stack, "theirs.jpg")
     # Such a failure is hard to bring about.
     failed = image | {"status": "failed", "error": {"code": "attempts-exhausted", "detail": "Every worker died."}}
-    page.route("**/api/v1/images?*", lambda route: route.fulfill(json={"items": [failed], "next_cursor": None}))
-    page.route(f"**/api/v1/images/{image['id']}", lambda route: route.fulfill(json=failed))
+    intercept(page, "**/api/v1/images?*", lambda route: route.fulfill(json={"items": [failed], "next_cursor": None}))
+    intercept(page, f"**/api/v1/images/{image['id']}", lambda route: route.fulfill(json=failed))
     retries = []
     page.on("request", lambda request: request.url.endswith("/retry") and retries.append(request))
     visit_as_admin(page, stack)

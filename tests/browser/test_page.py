@@ -9,6 +9,7 @@ from PIL import Image
 from playwright.sync_api import Page, Route, expect
 
 from tests.browser.actions import CUT_OFF, PHOTO, expect_done, file, row, send, visit
+from tests.browser.interception import intercept
 from tests.support.pictures import stored
 from tests.support.stack import Stack
 
@@ -50,7 +51,7 @@ def test_a_gray_tile_is_explained_only_if_the_default_made_it(page: Page, stack:
     expect(note).to_be_visible()
     expect(note).to_contain_text("DEFAULT_PROCESSING")
 
-    page.route("**/api/v1/processing", another_default, times=1)
+    intercept(page, "**/api/v1/processing", another_default, times=1)
     visit_with("colour.jpg", processing="resize:100")
     expect(note).to_be_hidden()
 
@@ -164,7 +165,7 @@ def test_an_admin_sees_everybodys_pictures_and_retries(opened: Page, stack: Stac
                 image["renditions"]["default"] |= {"status": "failed", "result": None}
         route.fulfill(response=reply, body=json.dumps(content))
 
-    opened.route("**/api/v1/images?*", failed)
+    intercept(opened, "**/api/v1/images?*", failed)
     opened.get_by_label("Demo user").select_option("admin-user")
 
     picture = row(opened, "of-a-user.jpg")
@@ -178,7 +179,7 @@ def test_an_admin_sees_everybodys_pictures_and_retries(opened: Page, stack: Stac
 
 def test_an_upload_that_keeps_stalling_can_be_tried_again(opened: Page) -> None:
     problem = {"code": "stalled-body", "detail": "The body stopped."}
-    opened.route("**/api/v1/images", lambda route: route.fulfill(status=400, json=problem), times=2)
+    intercept(opened, "**/api/v1/images", lambda route: route.fulfill(status=400, json=problem), times=2)
     send(opened, file("in-a-lift.jpg"))
 
     row(opened, "in-a-lift.jpg").get_by_role("button", name="Try again").click()
@@ -187,7 +188,7 @@ def test_an_upload_that_keeps_stalling_can_be_tried_again(opened: Page) -> None:
 
 
 def test_an_upload_that_waits_is_cancelled_at_once(opened: Page) -> None:
-    opened.route("**/api/v1/images", lambda route: route.abort())
+    intercept(opened, "**/api/v1/images", lambda route: route.abort())
     send(opened, *(file(f"waits-{number}.jpg") for number in range(4)))
 
     opened.get_by_label("Cancel: waits-0.jpg").click()

@@ -15,6 +15,7 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CLIENT, ROOT
 from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
+from tests.browser.interception import intercept
 from tests.support.forked import ForkedStack
 from tests.support.node import run_in
 from tests.support.polling import wait_until
@@ -301,7 +302,7 @@ def test_a_newer_preview_replaces_a_waiting_one_and_a_copy_gets_no_link_by_itsel
     panel = playground(page, shop, listed(shop, "dog")[0])
     expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
     expect(page.locator("main img[src^='blob:']").first).to_be_attached()  # its tile
-    page.route("**/preview?*", lambda route: held.append(route), times=1)
+    intercept(page, "**/preview?*", lambda route: held.append(route), times=1)
     panel.get_by_label("Width").fill("100")
     wait_until(lambda: page.title() and held, "the first preview")
 

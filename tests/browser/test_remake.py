@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
 from tests.browser.detail_view import SMALL, opened, stored
+from tests.browser.interception import intercept
 from tests.support.pictures import photo_jpeg
 
 
@@ -57,8 +58,10 @@ def test_hidden_faces_need_a_yes_and_a_failure_leaves_the_old_picture(page, stac
     expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
     page.get_by_role("button", name="Compare", exact=True).click()
     overwrite(stack, "raw-images", image, bytes(image["size_bytes"]))
-    page.route(
-        "**/renditions/default", lambda route: held.append(route) if route.request.method == "PUT" else route.fallback()
+    intercept(
+        page,
+        "**/renditions/default",
+        lambda route: held.append(route) if route.request.method == "PUT" else route.fallback(),
     )
 
     button.click()
@@ -80,7 +83,7 @@ def test_hidden_faces_need_a_yes_and_a_failure_leaves_the_old_picture(page, stac
 def test_a_remake_that_began_elsewhere_is_followed_to_its_end(page, stack):
     image = stored(stack, "elsewhere.jpg")
     image["renditions"]["default"]["remaking"] = True
-    page.route(f"**/images/{image['id']}", lambda route: route.fulfill(json=image))
+    intercept(page, f"**/images/{image['id']}", lambda route: route.fulfill(json=image))
     button = make_again(page, stack, image)
     expect(button).to_be_disabled()
 

@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import visit
+from tests.browser.interception import intercept
 from tests.browser.library_view import SMALL, stored
 
 LISTS = re.compile(r"/api/v1/images\?")
@@ -63,7 +64,7 @@ def test_a_folder_that_cant_be_read_shows_an_error_and_recovers(page, stack):
     # The clock stands still, so that the page doesn't try again before Select all is clicked.
     page.clock.install()
     page.clock.pause_at(page.evaluate("Date.now() / 1000 + 5"))
-    page.route(LISTS, lambda route: route.abort())
+    intercept(page, LISTS, lambda route: route.abort())
 
     page.locator("#folders").get_by_role("link", name="new").click()
     expect(names(page)).to_have_count(0, timeout=10_000)
@@ -88,7 +89,7 @@ def test_the_last_folders_pictures_go_while_the_service_is_silent(page, stack):
     select_all(page)
     expect(page.locator("#selected")).to_have_text("1 selected")
     held = []
-    page.route(LISTS, lambda route: held.append(route))
+    intercept(page, LISTS, lambda route: held.append(route))
 
     page.locator("#folders").get_by_role("link", name="new").click()
     expect(names(page)).to_have_count(0, timeout=5_000)

@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import row, visit
 from tests.browser.detail_view import MARKUP, SMALL, listed, opened, read, stored
+from tests.browser.interception import intercept
 from tests.browser.other_views import open_as_admin
 
 HIDDEN_FILES = "/api/v1/hidden-files"
@@ -159,7 +160,9 @@ def test_the_list_is_paged_and_has_the_files_of_hide(page, stack):
     images = [stored(stack, f"{number}.jpg", processing="none", content=SMALL + bytes([number])) for number in range(3)]
     for image in images:
         stack.http.put(f"{HIDDEN_FILES}/{image['id']}", headers=user).raise_for_status()
-    page.route("**/hidden-files?*", lambda route: route.continue_(url=route.request.url.replace("limit=50", "limit=2")))
+    intercept(
+        page, "**/hidden-files?*", lambda route: route.continue_(url=route.request.url.replace("limit=50", "limit=2"))
+    )
     page.set_viewport_size({"width": 360, "height": 700})
     visit(page, stack.url)
     page.get_by_role("button", name="Menu").click()

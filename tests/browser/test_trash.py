@@ -4,6 +4,7 @@ from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import row, visit
+from tests.browser.interception import intercept
 from tests.browser.library_view import keys_below, stored
 
 
@@ -104,7 +105,7 @@ def test_the_trash_restores_and_deletes_only_what_it_named(page, stack):
         change(stack, slow, trashed=False)
         return route.fulfill(status=429, headers={"Retry-After": "1"})
 
-    page.route(f"**/images/{slow['id']}*", limit)
+    intercept(page, f"**/images/{slow['id']}*", limit)
     question.get_by_role("button", name="Empty trash").click()
     expect(page.locator("#undo")).to_contain_text("2 pictures were restored meanwhile")
     assert [state(stack, each) for each in (taken, single, rescued, slow, late)] == [

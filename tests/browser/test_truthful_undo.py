@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 from tests.browser.actions import PHOTO, UPLOADS, expect_done, file, row, send, visit
 from tests.browser.detail_view import halves, opened, read
 from tests.browser.detail_view import stored as stored_with
+from tests.browser.interception import intercept
 from tests.browser.library_view import choose, keys_below, stored, type_folder
 from tests.browser.other_views import open_as_admin
 from tests.browser.undo_actions import change, delete, in_trash, move
@@ -28,8 +29,7 @@ def address_of(image):
 
 def fail_once(page, image):
     """An outage that is too long to wait for. Offline, the client gives up in the same way, but half a minute later."""
-    page.route(address_of(image), lambda route: route.continue_())
-    page.route(address_of(image), lambda route: route.fulfill(status=503, headers={"Retry-After": "600"}), times=1)
+    intercept(page, address_of(image), lambda route: route.fulfill(status=503, headers={"Retry-After": "600"}), times=1)
 
 
 def rename(page, name):
@@ -74,7 +74,7 @@ def test_the_keyboard_does_not_pass_a_step_that_is_being_undone(page, stack, fol
     delete(page, "a.jpg")
     delete(page, "b.jpg")
     held = []
-    page.route(address_of(folder["b"]), lambda route: held.append(route) if not held else route.continue_())
+    intercept(page, address_of(folder["b"]), lambda route: held.append(route) if not held else route.continue_())
     with page.expect_request(address_of(folder["b"])):
         page.keyboard.press("Control+z")
 
@@ -204,7 +204,7 @@ def test_add_anyway_names_its_folder_after_an_undone_rename(page):
 def test_undoing_a_rename_waits_for_uploads_and_says_where_they_stay(page, stack):
     report = rename(page, "to")
     held = []
-    page.route(UPLOADS, lambda route: held.append(route) if not held else route.continue_())
+    intercept(page, UPLOADS, lambda route: held.append(route) if not held else route.continue_())
     with page.expect_request(UPLOADS):
         send(page, file("late.jpg"))
 
@@ -255,7 +255,7 @@ def test_the_old_picture_is_not_deleted_once_it_is_the_current_one(page, stack, 
     if moment == "before the click":
         change(stack, old, key="door.png", replace=True)
     else:
-        page.route(address_of(old), restore_first)
+        intercept(page, address_of(old), restore_first)
     notice.get_by_role("button", name="Delete the old picture").click()
 
     expect(notice).to_contain_text("The old picture wasn't deleted. Somebody has restored this version")
@@ -271,7 +271,7 @@ def test_an_opened_earlier_version_is_not_deleted_once_it_is_the_current_one(pag
             change(stack, old, key="door.png", replace=True)
         route.continue_()
 
-    page.route(address_of(old), restore_first)
+    intercept(page, address_of(old), restore_first)
     page.locator("#detail-delete").click()
 
     expect(page.get_by_text("Somebody has restored this version")).to_be_visible()

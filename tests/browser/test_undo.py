@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.actions import row, visit
+from tests.browser.interception import intercept
 from tests.browser.library_view import keys_below, stored
 from tests.browser.undo_actions import change, delete, in_trash, move
 
@@ -56,7 +57,7 @@ def test_a_double_click_does_not_answer_the_trashs_question(page, stack, picture
 def test_undo_after_try_again_moves_all_back(page, stack, pictures):
     visit(page, f"{stack.url}/?folder=from")
     address = f"**/images/{pictures['b']['id']}"
-    page.route(address, lambda route: route.fulfill(status=403, json={"detail": "Not now."}))
+    intercept(page, address, lambda route: route.fulfill(status=403, json={"detail": "Not now."}))
     report = move(page, "a.jpg", "b.jpg")
     expect(report).to_contain_text("1 of 2")
     page.unroute(address)

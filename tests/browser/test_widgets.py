@@ -11,6 +11,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.actions import PHOTO
+from tests.browser.interception import intercept
 from tests.support.node import npm_install, run_in
 from tests.support.repeats import repeats
 
@@ -108,13 +109,13 @@ def test_a_widget_sends_several_files_and_says_why_one_is_refused(widget, site, 
 
     if widget == "Uppy":
         busy = {"Retry-After": "1", "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "*"}
-        visitor.route(ticket, lambda route: route.fulfill(status=503, headers=busy), times=1)
+        intercept(visitor, ticket, lambda route: route.fulfill(status=503, headers=busy), times=1)
     choose({"third.jpg": PHOTO})
     expect(fields).to_have_count(2)
     choose({"fourth.jpg": PHOTO})
     expect(errors.last).to_have_text("fourth.jpg: This ticket's uploads are used up. Ask for a new ticket.")
     assert [each.response().status for each in sent[3:]] == ([503, 202, 410] if widget == "Uppy" else [202, 410])
 
-    visitor.route(ticket, lambda route: route.abort())
+    intercept(visitor, ticket, lambda route: route.abort())
     choose({"offline.jpg": PHOTO})
     expect(errors.last).to_have_text("offline.jpg: The upload failed. Check your connection, and try again.")

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, row
+from tests.browser.interception import intercept
 from tests.support.forked import ForkedServer
 from tests.support.polling import wait_until
 
@@ -76,8 +77,10 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
         "failures": [{"code": "time-limit", "jobs": 1005, "images": 400}],
     }
     steps = {None: {"jobs": 1000, "next_cursor": "more"}, "more": {"jobs": 5, "next_cursor": None}}
-    page.route("**/api/v1/overview", lambda route: route.fulfill(json=overview))
-    page.route("**/api/v1/retries", lambda route: route.fulfill(json=steps[route.request.post_data_json.get("cursor")]))
+    intercept(page, "**/api/v1/overview", lambda route: route.fulfill(json=overview))
+    intercept(
+        page, "**/api/v1/retries", lambda route: route.fulfill(json=steps[route.request.post_data_json.get("cursor")])
+    )
     page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
     page.goto(f"{stack.url}/?view=workers")
     expect(page.locator("#worker-list strong")).to_have_text([MARKUP] * 40)
@@ -88,7 +91,7 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     retry.press("Enter")
     expect(page.locator("#said")).to_have_text("1,005 renditions queued again.")
 
-    page.route("**/api/v1/overview*", lambda route: route.abort())
+    intercept(page, "**/api/v1/overview*", lambda route: route.abort())
     expect(page.get_by_role("heading", name="Not updated since")).to_be_visible()
     overview["workers"] = overview["workers"][:0:-1]
     page.unroute("**/api/v1/overview*")
@@ -100,8 +103,8 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
 
 def test_the_headline_names_the_database_although_the_overview_needs_it(page, stack):
     checks = {"database": "unavailable", "object_store": "ok"}
-    page.route("**/api/v1/overview", lambda route: route.abort())
-    page.route("**/health/ready", lambda route: route.fulfill(status=503, json={"checks": checks}))
+    intercept(page, "**/api/v1/overview", lambda route: route.abort())
+    intercept(page, "**/health/ready", lambda route: route.fulfill(status=503, json={"checks": checks}))
     page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
     page.goto(f"{stack.url}/?view=workers")
 
@@ -130,7 +133,7 @@ def test_an_outage_does_not_say_that_the_workers_keep_up(page, stack):
     overview = stack.http.get("/api/v1/overview", headers=stack.as_user("admin-user")).json()
     overview["summary"] = {"state": "keeping-up", "text": "Keeping up", "advice": None}
     overview["services"]["database"] = "unavailable"
-    page.route("**/api/v1/overview", lambda route: route.fulfill(json=overview))
+    intercept(page, "**/api/v1/overview", lambda route: route.fulfill(json=overview))
     page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
     page.goto(f"{stack.url}/?view=workers")
 
@@ -150,7 +153,7 @@ def test_a_failed_jobs_row_says_what_came_of_its_retry(page, server):
     retry.click()
     expect(page.locator("#said")).to_have_text("large.jpg is queued again.")
 
-    page.route("**/retries", lambda route: route.fulfill(status=202, json={"jobs": 0, "next_cursor": None}))
+    intercept(page, "**/retries", lambda route: route.fulfill(status=202, json={"jobs": 0, "next_cursor": None}))
     retry.click()
     expect(page.locator("#said")).to_contain_text("This job of large.jpg is no longer a failed one.")
 
