@@ -123,15 +123,15 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
     return rendition
 
 
-async def reread_rendition(ports: Ports, limits: WorkLimits, caller: Principal, rendition: Rendition) -> Rendition:
-    """Returns a rendition that the caller may see, as it is now.
+async def reread_rendition(
+    ports: Ports, limits: WorkLimits, caller: Principal, rendition: Rendition, name: str
+) -> Rendition:
+    """Returns a rendition that the caller may see, as it is now. If another has taken its place, it returns that one.
 
     Raises ImageNotFound.
     """
     found = await paid_ports(ports, limits, caller.payer).images.job(rendition.id)
-    if found is None:
-        raise ImageNotFound
-    return found.rendition
+    return found.rendition if found else await reread_by_name(ports, limits, caller, rendition.image_id, name)
 
 
 async def reread_by_name(

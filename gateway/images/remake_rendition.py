@@ -70,7 +70,7 @@ async def remake_rendition(
         if edit.queued and not keeps_steps:
             edit.set_follower(name, follower_steps(upload, steps, policy))
 
-    edit = await _edit(ports, upload.id, request, quota)
+    edit = await edit_image(ports, upload.id, request, quota)
     if edit.queued:
         await publish(ports, edit.queued, policy.stale_after)
     named = edit.named(name)
@@ -85,7 +85,7 @@ async def remake_rendition(
     if await is_lost(ports, rendition):
         return await remake_rendition(ports, upload, name, None, priority, policy)
     if edit.is_content(name):
-        edit = await _edit(ports, upload.id, partial(request_content, name=name, priority=priority))
+        edit = await edit_image(ports, upload.id, partial(request_content, name=name, priority=priority))
         if edit.queued:
             await publish(ports, edit.queued, policy.stale_after)
             return edit.named(name) or edit.queued.rendition
@@ -119,7 +119,7 @@ async def repair_result(
             raise FileLost
     except Archived as error:
         raise FileLost(error.detail) from error
-    edit = await _edit(
+    edit = await edit_image(
         ports, upload.id, partial(request_repair, lost=rendition, is_request=is_request, is_for_link=is_for_link)
     )
     if edit.queued:
@@ -133,7 +133,7 @@ async def free_rendition(ports: Ports, upload: Upload, name: str, policy: Rendit
     """
     old = await _named(ports, upload.id, name)
     may_free = old and await _is_freeable(ports, upload, old, policy)
-    edit = await _edit(
+    edit = await edit_image(
         ports, upload.id, partial(remove_name, name=name, freeable=old.processing if old and may_free else None)
     )
     return sum(result.size_bytes for result in edit.retired)
@@ -158,9 +158,10 @@ async def _named(ports: Ports, image_id: UUID, name: str) -> Rendition | None:
     return image.named().get(name) if image else None
 
 
-async def _edit(
+async def edit_image(
     ports: Ports, image_id: UUID, decide: Callable[[ImageEdit], None], quota: int | None = None
 ) -> ImageEdit:
+    """Stores what `decide` does to the image, and announces it. Raises ImageNotFound."""
     if (edit := await ports.remakes.edit(image_id, decide, FIRST_DISPATCH, quota)) is None:
         raise ImageNotFound
     if edit.has_changed:

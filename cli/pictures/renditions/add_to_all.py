@@ -21,12 +21,14 @@ from common.errors import (
     InvalidProcessing,
     OriginFailed,
     QuotaExceeded,
+    RemakePending,
     SourceUnknown,
     TooManyRenditions,
 )
 from common.observability.telemetry import about, log
 from common.ports import Ports
-from gateway.images.add_rendition import RenditionPolicy, add_named_rendition
+from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.put_rendition import put_rendition
 
 CONCURRENT_ADDITIONS = 8
 # For an image that a source has fetched, and whose original the service hasn't kept.
@@ -88,7 +90,7 @@ async def add_to_all(
             return "skipped"
         if not is_preset:
             check_new_areas(steps, image)
-        await add_named_rendition(ports, image, name, steps, Priority.LOW, policy)
+        await put_rendition(ports, image, name, steps, Priority.LOW, policy)
         return "added"
 
     async def add_to_image(image: Image) -> Outcome:
@@ -99,7 +101,7 @@ async def add_to_all(
             try:
                 async with semaphore:
                     return await add_unless_skipped(image)
-            except (FileLost, InvalidProcessing, TooManyRenditions, QuotaExceeded) as error:
+            except (FileLost, InvalidProcessing, RemakePending, TooManyRenditions, QuotaExceeded) as error:
                 detail = ORIGIN_UNREACHABLE if isinstance(error, SourceUnknown) else error.detail
                 log.error("rendition refused", detail=detail)
                 return "refused"

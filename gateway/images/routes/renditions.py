@@ -17,9 +17,9 @@ from common.resources import RenditionResource
 from gateway.auth import Caller, CallerOrReader
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
-from gateway.images.add_rendition import add_named_rendition
 from gateway.images.delete_image import delete_rendition
 from gateway.images.fetch_content import content_of, find_rendition, processing_failed, reread_by_name, reread_rendition
+from gateway.images.put_rendition import check_put, put_rendition
 from gateway.images.remake_rendition import remake_rendition
 from gateway.problems import DOCUMENTED
 from gateway.requests.parameters import DESCRIBED, ImageId, resolved
@@ -74,16 +74,21 @@ one that failed is tried again.
     steps = resolved(body.processing, settings) if "processing" in body.model_fields_set else None
     if steps is not None and not names_preset(body.processing):
         check_new_areas(steps, image)
+    content = None
     async with gateway.limits.changes.slot(caller.payer):
         if body.remake:
             rendition = await remake_rendition(gateway.ports, image, name, steps, priority, gateway.renditions)
         elif steps is None:
             raise InvalidParameter("processing", "is required, unless `remake` is true")
         else:
-            rendition = await add_named_rendition(gateway.ports, image, name, steps, priority, gateway.renditions)
+            await check_put(gateway.ports, image_id, name, steps, gateway.renditions)
+            rendition, content = await put_rendition(gateway.ports, image, name, steps, priority, gateway.renditions)
     is_remaking = body.remake and not _is_settled(name, rendition)
     status = 200 if rendition.status.is_final and not is_remaking else 202
-    rendition, applied = await _awaited(request, gateway, caller, rendition, name, for_remake=is_remaking)
+    if content:
+        rendition, applied = await _awaited_with_content(request, gateway, caller, content, name)
+    else:
+        rendition, applied = await _awaited(request, gateway, caller, rendition, name, for_remake=is_remaking)
     if is_remaking and (failure := rendition.failure or rendition.remake_failure):
         raise processing_failed(failure.code, failure.detail)
     return await _as_json(gateway, caller, rendition, name, applied, status)
@@ -124,8 +129,17 @@ async def _awaited(
     if for_remake:
         read = partial(reread_by_name, gateway.ports, gateway.limits, caller, rendition.image_id, name)
         return await awaited(request, gateway, caller.payer, rendition, read, partial(_is_settled, name))
-    read = partial(reread_rendition, gateway.ports, gateway.limits, caller, rendition)
+    read = partial(reread_rendition, gateway.ports, gateway.limits, caller, rendition, name)
     return await awaited(request, gateway, caller.payer, rendition, read)
+
+
+async def _awaited_with_content(
+    request: Request, gateway: Gateway, caller: Principal, content: Rendition, name: str
+) -> tuple[Rendition, dict[str, str]]:
+    """Waits until the image's content has followed the name, which is after the name has its picture."""
+    read = partial(reread_by_name, gateway.ports, gateway.limits, caller, content.image_id)
+    _, applied = await awaited(request, gateway, caller.payer, content, partial(read, None), partial(_is_settled, name))
+    return await read(name), applied
 
 
 async def _as_json(

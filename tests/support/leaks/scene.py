@@ -10,7 +10,7 @@ from uuid import uuid4
 import httpx
 
 from tests.support.commands import Ended, run_command
-from tests.support.leaks.model import Marker, Model
+from tests.support.leaks.model import Marker, Model, hides_marker
 from tests.support.leaks.pictures import DETAIL_STEPS, PLAIN_STEPS, area_steps, marked_file, random_area
 from tests.support.leaks.publicity import FUTURE_END, FUTURE_START, PAST_END, PAST_START, Edges, Resource
 from tests.support.polling import wait_until
@@ -158,4 +158,7 @@ class Scene:
 
 def _is_busy(image: Resource) -> bool:
     parts = [image, *image["renditions"].values()]
+    first = image["renditions"].get(image["rendition"])
+    if first and first["result"] and hides_marker(first["processing"]) and not hides_marker(image["processing"]):
+        return True  # The image's `result` is about to follow its first name.
     return any(part["status"] not in ("completed", "failed") or part.get("remaking") for part in parts)

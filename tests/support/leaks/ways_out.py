@@ -47,6 +47,14 @@ def offered_pictures(scene: Scene) -> Iterator[Visit]:
 
 
 @way_out
+def results_that_hide(scene: Scene) -> Iterator[Visit]:
+    """Yields the image's own `result` if its first rendition hides the marker, however that got its steps."""
+    for image_id, image in scene.model.images.items():
+        if image["result"] and scene.model.hiding_of(image_id).by_path:
+            yield Visit(image["result"]["url"], scene.model.in_chosen_picture(image_id))
+
+
+@way_out
 def renditions(scene: Scene) -> Iterator[Visit]:
     for image_id, image in scene.model.images.items():
         for name, rendition in image["renditions"].items():
