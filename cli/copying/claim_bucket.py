@@ -10,8 +10,8 @@ from cli.copying.folder import file_errors
 from cli.embedded.check_objects import check_objects
 from cli.installation import quiet_settings, run_with_ports
 from cli.messages import RequestFailed, counted
+from common.adapters.copied_folder import mark_as_original
 from common.config.settings import Settings
-from common.config.storage import SHARED_BUCKET
 from common.ports import Ports
 from common.usecases.mark_store import Ownership, claim_store, keep_only_own_marker, read_ownership, write_claim
 from common.wiring import open_ports
@@ -48,7 +48,7 @@ async def _claim_for_folder(settings: Settings, *, force: bool) -> int:
         await _check_may_claim(ports, force=force)
         await write_claim(ports)
         with file_errors():
-            (settings.data_dir / SHARED_BUCKET).unlink(missing_ok=True)
+            mark_as_original(settings.data_dir)
         return await keep_only_own_marker(ports)
 
 

@@ -27,6 +27,7 @@ from cli.embedded.served_folder import (
     ensure_temporary_folder,
     make_link_key,
     make_private,
+    record_place,
     record_settings,
     recorded_settings,
     records_a_bucket,
@@ -178,6 +179,8 @@ def _prepare_folder(configured: Settings, settings: Settings) -> None:
         )
     _prepare_link_key(configured, settings)
     record_settings(settings)
+    if not settings.files_are_on_this_disk:
+        record_place(data)
 
 
 def _is_on_root_file_system(folder: Path) -> bool:

@@ -22,9 +22,6 @@ DEFAULT_REGION = "us-east-1"
 # The roles' names are also the default names of their buckets.
 RAW = "raw-images"
 PROCESSED = "processed-images"
-# The name of a marker file in a data folder. It says that another installation may need the same bucket, so the
-# folder's server deletes nothing there.
-SHARED_BUCKET = "bucket-is-shared"
 # Matches an endpoint at AWS, such as `s3.eu-west-1.amazonaws.com`.
 _AWS_ENDPOINT = re.compile(r"(?:https?://)?(?:[\w.-]+\.)?s3[\w.-]*\.amazonaws\.com(?:\.cn)?(?::443)?/?")
 # Captures `eu-west-1` in that endpoint.

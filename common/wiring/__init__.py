@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, cast
 from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.shared_bucket import GuardedBlobStore
 from common.config.settings import Settings
-from common.config.storage import SHARED_BUCKET
 from common.ports import Ports
 from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
@@ -72,6 +71,7 @@ async def open_ports(
 
 
 def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
+    from common.adapters.copied_folder import is_copy
     from common.adapters.disk_reserve import ReservingBlobStore
     from common.adapters.memory import (
         MemoryQueue,
@@ -103,7 +103,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     blobs = cast(BlobStore, reserving)
 
     async def is_clone() -> bool:
-        return (settings.data_dir / SHARED_BUCKET).exists()
+        return is_copy(settings.data_dir)
 
     stores = configured_stores(settings, database)
     return Ports(

@@ -169,6 +169,40 @@ def test_a_second_server_is_refused_and_a_backup_is_not(bucket, server_in, tmp_p
 
 
 @pytest.fixture
+def stopped_server(bucket, server_in):
+    server = server_in("server", bucket)
+    server.start()
+    image_id = upload(server)
+    server.stop()
+    return server, image_id
+
+
+def test_a_folder_that_was_copied_by_hand_deletes_nothing_until_it_claims(stopped_server, bucket, server_in, tmp_path):
+    production, image_id = stopped_server
+    shutil.copytree(production.folder / "data", tmp_path / "staging/data")
+    staging = server_in("staging", bucket)
+    staging.start()
+    production.start()
+
+    deleted = staging.http.delete(f"/api/v1/images/{image_id}", headers=staging.as_user("admin-user"))
+
+    assert (deleted.status_code, original(production, image_id) == PHOTO) == (200, True)
+    assert (sweep(staging).returncode, sweep(production).returncode) == (1, 0)
+    assert "is a copy" in marker_line(staging)["detail"]
+    assert command(staging, "claim-bucket", "--force").returncode == 0
+    assert (sweep(staging).returncode, sweep(production).returncode) == (0, 1)
+
+
+def test_a_renamed_folder_needs_no_claim(stopped_server, bucket, server_in, tmp_path):
+    stopped_server[0].folder.rename(tmp_path / "renamed")
+    renamed = server_in("renamed", bucket)
+
+    renamed.start()
+
+    assert marker_line(renamed)["level"] == "ok"
+
+
+@pytest.fixture
 def copy_database(settings):
     with asyncio.Runner() as runner:
         copies = AsyncExitStack()
@@ -222,11 +256,17 @@ def test_a_claim_in_a_terminal_asks_first(response, exit_code, level, services, 
     assert marker_line(production)["level"] == level
 
 
-def test_a_transferred_backup_is_a_copy(services, bucket, server_in, stack_in, tmp_path):
+@pytest.mark.parametrize("is_by_hand", [False, True])
+def test_a_transferred_backup_is_a_copy(is_by_hand, services, bucket, server_in, stack_in, tmp_path):
     server = server_in("server", bucket)
     server.start()
     image_id = upload(server)
-    assert command(server, "backup", str(tmp_path / "backup")).returncode == 0
+    if is_by_hand:
+        server.stop()
+        shutil.copytree(server.folder / "data", tmp_path / "backup")
+        server.start()
+    else:
+        assert command(server, "backup", str(tmp_path / "backup")).returncode == 0
     stack = stack_in("stack", services | {"LINK_KEYS": (server.folder / "data/link.key").read_text().strip()})
 
     transferred = command(stack, "transfer", "--data", str(tmp_path / "backup"))

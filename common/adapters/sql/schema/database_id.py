@@ -55,7 +55,7 @@ async def is_in_another_place(database: Database) -> bool:
 
 
 async def record_place(database: Database) -> None:
-    """Replaces the recorded place with the current one. SQLite has none: a file in its folder marks a copy."""
+    """Replaces the recorded place with the current one. For SQLite, see common/adapters/copied_folder.py."""
     if database.is_postgres:
         await _id_in_table(database)
         await database.execute(update(DATABASE_ID).values(place=await _current_place(database)))
