@@ -1,46 +1,24 @@
-// Changes an image, and remembers its ETag. A later change that depends on its state then needn't read it first.
+// Changes an image only if it is still fit for that. It needs one request, unless the image has changed since it was read.
 
-import { IMAGES, patient, service } from "./api.js"
-import { jsonOf, retrying } from "./client/network.js"
+import { IMAGES, patient } from "./api.js"
 
 /**
  * @typedef {import("./client/index.js").Image} Image
  * @typedef {import("./client/index.js").Changes} Changes
  */
 
-/** @type {WeakMap<Image, string | null>} */
-const etags = new WeakMap()
-
-/**
- * Returns the changed image. Like the patient client, it waits while the service is busy.
- * @param {Image} image
- * @param {Changes} changes
- * @param {Record<string, string>} [headers]
- * @returns {Promise<Image>}
- */
-export function change(image, changes, headers) {
-  const attempt = async () => {
-    const response = await service.request(`${IMAGES}/${image.id}`, { method: "PATCH", json: changes, headers })
-    const changed = await jsonOf(response)
-    etags.set(changed, response.headers.get("ETag"))
-    return changed
-  }
-  return retrying(attempt, /** @type {any} */ ({}))
-}
-
 /**
  * Changes an image, unless `whyNot` has a reason against that in its present state. The reason is thrown as a conflict,
  * with that state as `now`. The service refuses the change if the image has changed since it was checked.
- * @param {Image} image It isn't read first if `change` has returned it.
+ * @param {Image} image
  * @param {Changes} changes
  * @param {(now: Image) => string | false} whyNot
  * @returns {Promise<Image>}
  */
 export async function changeUnless(image, changes, whyNot) {
-  const etag = etags.get(image)
-  if (etag && !whyNot(image)) {
+  if (!whyNot(image)) {
     try {
-      return await change(image, changes, { "If-Match": etag })
+      return await patient.read(`${IMAGES}/${image.id}`, { method: "PATCH", json: changes, headers: { "If-Match": `W/"${image.version}"` } })
     } catch (/** @type {any} */ error) {
       if (error.status !== 412) throw error
     }

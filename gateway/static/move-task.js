@@ -3,7 +3,7 @@
 import { service } from "./api.js"
 import { withoutUploads } from "./batch.js"
 import { numbered } from "./clashes.js"
-import { change, changeUnless } from "./conditional-changes.js"
+import { changeUnless } from "./conditional-changes.js"
 import { refresh, storedImage } from "./detail-state.js"
 import { find, say } from "./dom.js"
 import { filter } from "./filter.js"
@@ -269,13 +269,12 @@ class MoveTask {
   }
 
   /**
-   * Undo may come much later, when somebody else has changed the picture.
+   * Somebody else may have changed the picture since it was listed, and Undo may come much later.
    * @param {Move} move
    * @param {{ key: string, filename?: string }} changes
    */
   #change(move, changes) {
-    if (!this.#options.undoes) return change(move.image, changes)
-    return changeUnless(move.image, changes, (now) => whyNotMovedBack(move, now))
+    return changeUnless(move.image, changes, (now) => (this.#options.undoes ? whyNotMovedBack(move, now) : whyNotMoved(now)))
   }
 
   /** @param {string} whatStays */

@@ -233,6 +233,20 @@ def test_a_move_says_that_a_picture_was_trashed_elsewhere(page, stack, folder):
     assert (keys_below(stack, "from/"), in_trash(stack)) == (["b.jpg", "c.jpg"], ["from/a.jpg"])
 
 
+def test_a_move_leaves_a_picture_that_was_replaced_just_before(page, stack, folder):
+    def replace_first(route):
+        stored_with(stack, "new.png", content=halves("red", "white"), key="from/a.jpg", replace="true")
+        route.continue_()
+
+    intercept(page, address_of(folder["a"]), replace_first, times=1)
+
+    report = move(page, "a.jpg", "b.jpg")
+
+    expect(report).to_contain_text("1 of 2 moved to to")
+    expect(report.get_by_role("listitem")).to_contain_text("It is an earlier version")
+    assert (keys_below(stack, "from/"), keys_below(stack, "to/")) == (["a.jpg", "c.jpg"], ["b.jpg"])
+
+
 @pytest.fixture
 def versions(stack):
     return [

@@ -34,7 +34,12 @@ async def test_an_earlier_version_comes_back_as_it_was(world):
 
     restored = (await patch(world, world.old, key=KEY, replace=True)).json()
 
-    assert restored == world.old | {"updated_at": restored.get("updated_at"), "replaces": world.new["id"]}
+    assert restored["version"] > world.old["version"]
+    assert restored == world.old | {
+        "updated_at": restored["updated_at"],
+        "version": restored["version"],
+        "replaces": world.new["id"],
+    }
     displaced = await read(world, world.new)
     assert (displaced["key"], displaced["former_key"], displaced["tags"]) == (None, KEY, ["new"])
     assert await by_path(world) == world.old_picture
