@@ -5,10 +5,9 @@ That leaves the image's content alone, unless the first name now hides something
 
 from functools import partial
 from typing import NamedTuple
-from uuid import UUID
 
 from common.domain.images.focus_followers import steps_for
-from common.domain.images.hiding_content import check_content_can_follow, request_hiding_content
+from common.domain.images.hiding_content import check_can_follow_now, check_uncovers_nothing, request_hiding_content
 from common.domain.images.image import Priority, Upload
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import Processing
@@ -26,24 +25,31 @@ class Put(NamedTuple):
     content: Rendition | None = None
 
 
-async def check_put(ports: Ports, image_id: UUID, name: str, steps: Processing, policy: RenditionPolicy) -> None:
-    """Raises InvalidParameter if `put_rendition` would make the content drop one of its own hiding steps."""
-    # A cached image may have the steps from before the last remake.
-    if hiding_steps(steps.canonical) and (image := await ports.images.get(image_id)):
-        fitted = steps_for(image, shrink_unless_exact(steps, image, policy))
-        check_content_can_follow(image, name, fitted.canonical)
-
-
 async def put_rendition(
-    ports: Ports, upload: Upload, name: str, steps: Processing, priority: Priority, policy: RenditionPolicy
+    ports: Ports,
+    upload: Upload,
+    name: str,
+    steps: Processing,
+    priority: Priority,
+    policy: RenditionPolicy,
+    *,
+    force: bool = False,
 ) -> Put:
     """Does what `add_named_rendition` does, and has the content hide what the first name does.
 
-    After a crash between the two, the same request does the rest. Also raises RemakePending.
+    After a crash between the two, the same request does the rest. With `force`, the content may lose a hiding step.
+    Also raises InvalidParameter, RemakePending and ResultNotReady.
     """
+    if not hiding_steps(steps.canonical):
+        return Put(await add_named_rendition(ports, upload, name, steps, priority, policy))
+
+    # A cached image may have the steps from before the last remake.
+    if image := await ports.images.get(upload.id):
+        fitted = steps_for(image, shrink_unless_exact(steps, image, policy)).canonical
+        check_can_follow_now(image, name, fitted)
+        if not force:
+            check_uncovers_nothing(image, name, fitted)
     rendition = await add_named_rendition(ports, upload, name, steps, priority, policy)
-    if not hiding_steps(rendition.processing):
-        return Put(rendition)
 
     edit = await edit_image(ports, upload.id, partial(request_hiding_content, name=name, priority=priority))
     if edit.queued:

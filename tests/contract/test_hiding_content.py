@@ -4,13 +4,16 @@ from dataclasses import replace
 
 import pytest
 
+from cli.pictures.renditions.add_to_all import add_to_all
+from cli.pictures.renditions.selection import Selection
 from common.domain.images.image import Priority
 from common.domain.processings.processing import parse
+from common.errors import RemakePending, ResultNotReady
 from gateway.images.fetch_content import reread_rendition
 from gateway.images.put_rendition import put_rendition
 from gateway.limits import GatewayLimits
 from tests.support.gateway import DEFAULTS
-from tests.support.shelf import A, Shelf
+from tests.support.shelf import A, B, C, Shelf
 from tests.support.world import ALICE, RENDITIONS
 
 pytestmark = pytest.mark.parametrize(
@@ -58,3 +61,41 @@ async def test_a_waiting_client_finds_the_picture_after_the_content_has_taken_it
     found = await reread_rendition(shelf.ports, GatewayLimits(DEFAULTS), ALICE, rendition, A)
 
     assert (found.id, found.processing) == (image.id, HIDING.canonical)
+
+
+async def test_nothing_changes_while_an_unfinished_content_has_another_name(shelf):
+    image = await shelf.submit(replace(shelf.upload, processing=parse(A)))
+    await shelf.add(image, "alias", A)
+
+    with pytest.raises(ResultNotReady):
+        await put(shelf, image, "default")
+
+    assert await shelf.steps(image) == {"default": A, "alias": A}
+    await shelf.drain()
+    await put(shelf, image, "default")
+    await shelf.drain()
+    assert (await shelf.images.get(image.id)).processing == HIDING.canonical
+
+
+async def test_nothing_changes_while_the_content_is_remade_for_another_name(shelf):
+    image = await shelf.stored()
+    await shelf.add(image, "alias", A)
+    await shelf.remake(image, "alias", C)
+
+    with pytest.raises(RemakePending):
+        await put(shelf, image, A)
+
+    assert await shelf.steps(image) == {A: A, B: B, "alias": A}
+
+
+async def test_the_command_covers_a_content_that_its_name_has_left_behind(shelf):
+    image = await shelf.stored()
+    await shelf.add(image, A, HIDING.canonical)
+    await shelf.drain()
+
+    async def added():
+        return [totals.added async for totals in add_to_all(shelf.ports, A, HIDING, RENDITIONS, Selection())]
+
+    assert (await added(), await added()) == ([1], [0])
+    await shelf.drain()
+    assert (await shelf.images.get(image.id)).processing == HIDING.canonical

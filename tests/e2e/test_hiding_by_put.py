@@ -59,7 +59,7 @@ def test_it_also_does_if_another_name_has_that_picture_already(stack):
     put(stack, image, LEFT, "safe")
     assert covered_halves(stack, image) == []
 
-    put(stack, image, LEFT).raise_for_status()
+    assert put(stack, image, LEFT).status_code == 202
 
     assert covered_halves(stack, image) == [LEFT]
 

@@ -10,6 +10,7 @@ from typing import Literal
 from cli.pictures.renditions.report import FAILED_REPLACEMENT
 from cli.pictures.renditions.selection import Selection
 from common.domain.images.focus_followers import text_for
+from common.domain.images.hiding_content import has_to_follow
 from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
 from common.domain.images.step_losses import loss_from
@@ -18,10 +19,12 @@ from common.domain.visibility.missed_areas import check_new_areas
 from common.errors import (
     FileLost,
     ImageNotFound,
+    InvalidParameter,
     InvalidProcessing,
     OriginFailed,
     QuotaExceeded,
     RemakePending,
+    ResultNotReady,
     SourceUnknown,
     TooManyRenditions,
 )
@@ -34,6 +37,16 @@ CONCURRENT_ADDITIONS = 8
 # For an image that a source has fetched, and whose original the service hasn't kept.
 ORIGIN_UNREACHABLE = (
     "This copy's file is only at its origin. Run the command again where the source's settings and its origin are."
+)
+# These errors concern one image only.
+_REFUSALS = (
+    FileLost,
+    InvalidParameter,
+    InvalidProcessing,
+    QuotaExceeded,
+    RemakePending,
+    ResultNotReady,
+    TooManyRenditions,
 )
 
 
@@ -90,18 +103,19 @@ async def add_to_all(
             return "skipped"
         if not is_preset:
             check_new_areas(steps, image)
-        await put_rendition(ports, image, name, steps, Priority.LOW, policy)
+        await put_rendition(ports, image, name, steps, Priority.LOW, policy, force=force)
         return "added"
 
     async def add_to_image(image: Image) -> Outcome:
         """Adds the rendition to one image. An error that concerns only this image is logged, and not raised."""
-        if image.followers.get(name, image.names.get(name)) == steps.canonical:
+        has_steps = image.followers.get(name, image.names.get(name)) == steps.canonical
+        if has_steps and not has_to_follow(image, name, image.names[name]):
             return "already_present"
         with about(image):  # names the image in the log
             try:
                 async with semaphore:
                     return await add_unless_skipped(image)
-            except (FileLost, InvalidProcessing, RemakePending, TooManyRenditions, QuotaExceeded) as error:
+            except _REFUSALS as error:
                 detail = ORIGIN_UNREACHABLE if isinstance(error, SourceUnknown) else error.detail
                 log.error("rendition refused", detail=detail)
                 return "refused"

@@ -19,7 +19,7 @@ from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
 from gateway.images.delete_image import delete_rendition
 from gateway.images.fetch_content import content_of, find_rendition, processing_failed, reread_by_name, reread_rendition
-from gateway.images.put_rendition import check_put, put_rendition
+from gateway.images.put_rendition import put_rendition
 from gateway.images.remake_rendition import remake_rendition
 from gateway.problems import DOCUMENTED
 from gateway.requests.parameters import DESCRIBED, ImageId, resolved
@@ -81,10 +81,9 @@ one that failed is tried again.
         elif steps is None:
             raise InvalidParameter("processing", "is required, unless `remake` is true")
         else:
-            await check_put(gateway.ports, image_id, name, steps, gateway.renditions)
             rendition, content = await put_rendition(gateway.ports, image, name, steps, priority, gateway.renditions)
     is_remaking = body.remake and not _is_settled(name, rendition)
-    status = 200 if rendition.status.is_final and not is_remaking else 202
+    status = 200 if rendition.status.is_final and not (is_remaking or content) else 202
     if content:
         rendition, applied = await _awaited_with_content(request, gateway, caller, content, name)
     else:
