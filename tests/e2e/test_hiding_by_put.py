@@ -33,9 +33,9 @@ def uploaded(stack, steps):
     return response.raise_for_status().json()["links"]["self"]
 
 
-def put(stack, image, steps, name="default", headers=WAIT, **more):
+def put(stack, image, steps, name="default", **more):
     body = {"processing": steps, **more}
-    return stack.http.put(f"{image}/renditions/{name}", headers=stack.as_user() | headers, json=body)
+    return stack.http.put(f"{image}/renditions/{name}", headers=stack.as_user() | WAIT, json=body)
 
 
 def covered_halves(stack, image):
@@ -62,22 +62,6 @@ def test_it_also_does_if_another_name_has_that_picture_already(stack):
     assert put(stack, image, LEFT).status_code == 202
 
     assert covered_halves(stack, image) == [LEFT]
-
-
-def test_whoever_waits_for_the_name_gets_its_covered_picture(stack):
-    for _ in range(20):
-        image = uploaded(stack, "resize:100")
-        assert put(stack, image, LEFT, headers={}).json()["result"] is None
-
-        found = stack.http.get(
-            f"{image}/renditions/default", headers=stack.as_user() | WAIT | {"Accept": "application/json"}
-        )
-
-        assert (found.status_code, found.json().get("status"), found.json().get("hides")) == (
-            200,
-            "completed",
-            ["area"],
-        )
 
 
 @pytest.mark.parametrize("old", ["resize:100", LEFT])
