@@ -3,15 +3,17 @@
 import csv
 import errno
 import json
+from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 from pathlib import Path
 from unittest.mock import Mock
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import httpx
 import pytest
 from minio import Minio
 
+from cli.installation import run_with_ports, settings_for
 from cli.moving.importing.manifest import PENDING, UNFINISHED
 from common.errors import Unreadable
 from image_processor_client import AsyncClient, Client, Refused
@@ -158,6 +160,20 @@ def test_import_hides_by_path_what_the_exported_image_did(library, history):
     assert row["link"].endswith(area)
 
 
+def move_first_name(library, stack, image_id, steps):
+    """Gives the first name other steps and leaves the image's result alone, as a PUT of 2.0 did with any steps."""
+    library.client.add_rendition(image_id, "spare", steps)
+
+    def move(edit):
+        edit.set_name("default", edit.names["spare"])
+        edit.set_name("spare", None)
+
+    settings = settings_for(stack.folder / "data")
+    # In a thread, because this process may run the browser's event loop.
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(run_with_ports, settings, lambda ports: ports.remakes.edit(UUID(image_id), move)).result()
+
+
 @pytest.mark.parametrize(
     ("first", "named", "imported"),
     [
@@ -165,8 +181,10 @@ def test_import_hides_by_path_what_the_exported_image_did(library, history):
         ("resize:30", "redact:20x20+0+0", "redact:20x20+0+0"),
     ],
 )
-def test_an_image_whose_first_name_has_moved_keeps_its_key_and_all_its_areas(library, first, named, imported):
-    library.client.add_rendition(library.add("hidden", processing=first), "default", named)
+def test_an_image_whose_first_name_has_moved_keeps_its_key_and_all_its_areas(
+    library, embedded_stack, first, named, imported
+):
+    move_first_name(library, embedded_stack, library.add("hidden", processing=first), named)
     library.run("export")
     assert "Delete the image" not in library.run("import")
     library.empty()
