@@ -149,7 +149,6 @@ the first
 
     model_config = ConfigDict(json_schema_serialization_defaults_required=True)
 
-    version: int = Field(description='grows with each change; `If-Match: W/"3"` changes only the version 3')
     owner: str
     filename: str
     content_type: str

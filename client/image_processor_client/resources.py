@@ -131,7 +131,6 @@ class Image(TypedDict):
     hides: list[Hidden]
     hiding_renditions: dict[str, str]
     placeholder: Placeholder | None
-    version: int
     created_at: str
     updated_at: str
     completed_at: str | None

@@ -94,8 +94,6 @@ export interface Image extends TicketImage {
   hides: Hidden[]
   /** The renditions that hide all of that, each with the steps for a link. */
   hiding_renditions: Record<string, string>
-  /** Grows with each change. */
-  version: number
   /** Why it pauses before a retry, and until when. */
   delay: { code: string; reason: string; until: string } | null
   tags: string[]

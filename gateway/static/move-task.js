@@ -3,7 +3,7 @@
 import { service } from "./api.js"
 import { withoutUploads } from "./batch.js"
 import { numbered } from "./clashes.js"
-import { changeUnless } from "./conditional-changes.js"
+import { change, changeUnless } from "./conditional-changes.js"
 import { refresh, storedImage } from "./detail-state.js"
 import { find, say } from "./dom.js"
 import { filter } from "./filter.js"
@@ -243,7 +243,7 @@ class MoveTask {
       const { status, message, now } = /** @type {Failure} */ (error)
       this.#failed.set(move, message)
       const isMovedOn = now && !now.trashed
-      if (status === 404 || isMovedOn) this.#hopeless.add(move)
+      if (status === 404 || status === 412 || isMovedOn) this.#hopeless.add(move)
       // The client has already waited and tried again, so the others would fail too.
       this.#isStopped ||= !status || status === 429 || status >= 500
     }
@@ -269,12 +269,13 @@ class MoveTask {
   }
 
   /**
-   * Somebody else may have changed the picture since it was listed, and Undo may come much later.
+   * Somebody may have replaced the picture since it was listed. Undo may come much later, after any change.
    * @param {Move} move
    * @param {{ key: string, filename?: string }} changes
    */
   #change(move, changes) {
-    return changeUnless(move.image, changes, (now) => (this.#options.undoes ? whyNotMovedBack(move, now) : whyNotMoved(now)))
+    if (!this.#options.undoes) return change(move.image, changes, { query: { current: true } })
+    return changeUnless(move.image, changes, (now) => whyNotMovedBack(move, now))
   }
 
   /** @param {string} whatStays */

@@ -57,9 +57,9 @@ def test_files_wait_for_a_folder_that_is_being_renamed(page, stack):
     image = stored(stack, "there.jpg", key="old/there.jpg")
     visit(page, f"{stack.url}/?folder=old")
     held = []
-    intercept(page, f"**/images/{image['id']}", lambda route: held.append(route), times=1)
+    intercept(page, f"**/images/{image['id']}*", lambda route: held.append(route), times=1)
     choose(page, "Rename or move")
-    with page.expect_request(f"**/images/{image['id']}"):
+    with page.expect_request(f"**/images/{image['id']}*"):
         type_folder(page, "new")
 
     send(page, file("late.jpg"))

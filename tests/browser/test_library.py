@@ -160,7 +160,7 @@ def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
     selection = page.get_by_role("region", name="Selection", exact=True)
     expect(selection).to_contain_text("48 selected")
     refused = page.locator(".pick").first.get_attribute("value")
-    intercept(page, f"**/images/{refused}", lambda route: route.fulfill(status=403, json={"detail": "Not this one."}))
+    intercept(page, f"**/images/{refused}*", lambda route: route.fulfill(status=403, json={"detail": "Not this one."}))
     selection.get_by_role("button", name="Delete").click()
 
     report = page.get_by_role("region", name="Work on the selection")

@@ -88,7 +88,7 @@ def test_tiles_get_their_tags_together(page, stack):
 
 def stall(page, image):
     """Leaves the requests about this image without a response."""
-    intercept(page, f"**/images/{image['id']}", lambda _: None)
+    intercept(page, f"**/images/{image['id']}*", lambda _: None)
 
 
 def move_until_it_stalls(page, images):
@@ -121,11 +121,11 @@ def test_work_that_goes_on_steadily_shows_what_is_done_each_second(page, stack):
     images = open_folder(page, stack, 9)
     waiting = []
     for image in images[:-1]:
-        intercept(page, f"**/images/{image['id']}", lambda route: waiting.append(route))
-    with page.expect_request(f"**/images/{images[-1 - MOVES_AT_ONCE]['id']}"):
+        intercept(page, f"**/images/{image['id']}*", lambda route: waiting.append(route))
+    with page.expect_request(f"**/images/{images[-1 - MOVES_AT_ONCE]['id']}*"):
         move(page)
     page.clock.run_for(600)
-    with page.expect_request(f"**/images/{images[-2 - MOVES_AT_ONCE]['id']}"):
+    with page.expect_request(f"**/images/{images[-2 - MOVES_AT_ONCE]['id']}*"):
         waiting[0].continue_()
 
     page.clock.run_for(400)
@@ -150,13 +150,13 @@ def test_of_two_pictures_with_one_name_the_first_keeps_it_even_if_it_is_slow(pag
     second, first = (stored(stack, "a.jpg", key=f"many/{folder}/a.jpg") for folder in ("x", "y"))
     (other,) = open_folder(page, stack, 1)
     waiting = []
-    intercept(page, f"**/images/{first['id']}", lambda route: waiting.append(route))
+    intercept(page, f"**/images/{first['id']}*", lambda route: waiting.append(route))
     sent = []
     page.on("request", lambda request: sent.append(request.url))
-    with page.expect_response(f"**/images/{other['id']}"):
+    with page.expect_response(f"**/images/{other['id']}*"):
         move(page)
     expect(page.get_by_role("region", name="Moving")).to_be_visible()
-    assert not any(url.endswith(second["id"]) for url in sent)
+    assert not any(f"/images/{second['id']}" in url for url in sent)
 
     waiting[0].continue_()
 

@@ -106,10 +106,10 @@ def test_a_folder_is_renamed_despite_refusals_then_downloaded_and_deleted(page, 
     report = page.get_by_role("region", name="Moving")
     dialog = page.get_by_role("dialog")
     limited = {"status": 429, "headers": {"Retry-After": "0"}, "json": {"detail": "Too many."}}
-    intercept(page, f"**/images/{images[0]['id']}", lambda route: route.fulfill(**limited), times=1)
+    intercept(page, f"**/images/{images[0]['id']}*", lambda route: route.fulfill(**limited), times=1)
     intercept(
         page,
-        f"**/images/{images[1]['id']}",
+        f"**/images/{images[1]['id']}*",
         lambda route: route.fulfill(status=422, json={"detail": "Not this one."}),
         times=1,
     )

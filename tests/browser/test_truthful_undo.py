@@ -24,7 +24,7 @@ def folder(page, stack, pictures):
 
 
 def address_of(image):
-    return f"**/images/{image['id']}"
+    return f"**/images/{image['id']}*"
 
 
 def fail_once(page, image):

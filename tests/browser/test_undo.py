@@ -56,7 +56,7 @@ def test_a_double_click_does_not_answer_the_trashs_question(page, stack, picture
 
 def test_undo_after_try_again_moves_all_back(page, stack, pictures):
     visit(page, f"{stack.url}/?folder=from")
-    address = f"**/images/{pictures['b']['id']}"
+    address = f"**/images/{pictures['b']['id']}*"
     intercept(page, address, lambda route: route.fulfill(status=403, json={"detail": "Not now."}))
     report = move(page, "a.jpg", "b.jpg")
     expect(report).to_contain_text("1 of 2")

@@ -24,6 +24,7 @@ class Change:
     `filename` replaces the image's, unless it is None. `labels`: those to change, as `Labels.relabelled` takes them.
     `key` counts only with `sets_key`, because None removes it. `trashed`: None leaves that as it is.
     `versions`: the image must have one of them; None means any. `is_readable`: a worker has read the image's file.
+    `is_for_current`: the image must not be an earlier version.
     `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
     `is_takedown`: even a source's copy goes to the trash. `room`: the limits for crops that follow a new focus.
     """
@@ -34,6 +35,7 @@ class Change:
     sets_key: bool = False
     trashed: bool | None = None
     versions: frozenset[int] | None = None
+    is_for_current: bool = False
     is_readable: bool = False
     overwrites: bool = False
     is_takedown: bool = False
@@ -79,6 +81,8 @@ class Change:
             raise PreconditionFailed(
                 "The image has changed since you read it. Read it again, and send its new ETag in If-Match."
             )
+        if self.is_for_current and isinstance(image.key_state, EarlierVersion):
+            raise PreconditionFailed("It is an earlier version now, and follows the picture that replaced it.")
         changed = image.relabelled(self.labels)
         checked_metadata(changed.metadata)
         if self.filename:

@@ -48,6 +48,9 @@ from gateway.state import Gateway, InGateway, gateway_of
 OnlyIfTrashed = Annotated[
     bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")
 ]
+OnlyIfCurrent = Annotated[
+    bool, Query(description="`true` changes the image only if it isn't an earlier version, and otherwise gets 412")
+]
 
 
 class ImageChange(BaseModel):
@@ -186,13 +189,15 @@ async def read_original(caller: CallerOrReader, gateway: InGateway, image_id: Im
     return await content_response(request, gateway, caller, content, CACHED)
 
 
-async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+async def patch_image(
+    caller: Caller, gateway: InGateway, image_id: ImageId, request: Request, current: OnlyIfCurrent = False
+) -> Response:
     """Change the file name, tags, metadata, focus, window or key, or trash or restore the image.
 
     What you leave out stays. With `If-Match`, only if the image still has that ETag."""
     found = await gateway.image(caller, image_id)
     body = await read_json(request, ImageChange)
-    change = _change_of(request, body, found)
+    change = _change_of(request, body, found, is_for_current=current)
 
     image = await change_image(gateway.ports, gateway.limits, caller, found, change, gateway.renditions)
     async with gateway.limits.changes.slot(caller.payer):
@@ -229,7 +234,7 @@ async def _picture_of(gateway: Gateway, caller: Principal, image: Image) -> Cont
     return await find_content(gateway.paid_ports(caller), caller, image.id)
 
 
-def _change_of(request: Request, body: ImageChange, image: Image) -> Change:
+def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_current: bool) -> Change:
     """Checks what a PATCH asks for. A member that is null removes a value, and one that is left out keeps it."""
     if body.replace and body.key is None:
         raise InvalidParameter("replace", 'needs a key, as in {"key": "shoes/red.jpg", "replace": true}')
@@ -248,6 +253,7 @@ def _change_of(request: Request, body: ImageChange, image: Image) -> Change:
         overwrites=body.replace,
         trashed=body.trashed if "trashed" in given else None,
         versions=versions_matched(request),
+        is_for_current=is_for_current,
     )
 
 

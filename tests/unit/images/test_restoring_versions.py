@@ -34,12 +34,7 @@ async def test_an_earlier_version_comes_back_as_it_was(world):
 
     restored = (await patch(world, world.old, key=KEY, replace=True)).json()
 
-    assert restored["version"] > world.old["version"]
-    assert restored == world.old | {
-        "updated_at": restored["updated_at"],
-        "version": restored["version"],
-        "replaces": world.new["id"],
-    }
+    assert restored == world.old | {"updated_at": restored.get("updated_at"), "replaces": world.new["id"]}
     displaced = await read(world, world.new)
     assert (displaced["key"], displaced["former_key"], displaced["tags"]) == (None, KEY, ["new"])
     assert await by_path(world) == world.old_picture
@@ -69,3 +64,12 @@ async def test_a_version_in_the_trash_has_to_leave_it(world):
     assert refused.status_code == 422
     assert "out of the trash" in refused.text
     assert (await patch(world, world.old, key=KEY, replace=True, trashed=False)).json()["key"] == KEY
+
+
+async def test_a_change_for_the_current_image_leaves_an_earlier_version_alone(world):
+    async def move(image):
+        address = IMAGE.format(image["id"])
+        return await world.http.patch(address, params={"current": True}, headers=ALICE, json={"key": "new/place"})
+
+    assert slug(await move(world.old)) == (412, "precondition-failed")
+    assert (await move(world.new)).json()["key"] == "new/place"

@@ -47,7 +47,7 @@ async def test_links_and_the_path_end_at_once_and_come_back(world):
     for name in ("original", "content", "renditions/default"):
         assert (await world.get(f"{world.address}/{name}")).status_code == 200
     restored = (await patch(world, trashed=False)).json()
-    assert restored == world.image | {"updated_at": restored["updated_at"], "version": world.image["version"] + 2}
+    assert restored == world.image | {"updated_at": restored["updated_at"]}
     assert {await status(world, url) for url in seen + unseen} == {200}
 
 

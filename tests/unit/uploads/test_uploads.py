@@ -107,7 +107,6 @@ async def test_an_accepted_upload(world: World) -> None:
         "hides": [],
         "hiding_renditions": {},
         "placeholder": None,
-        "version": 1,
         "created_at": image["created_at"],
         "updated_at": image["created_at"],
         "completed_at": None,
