@@ -48,7 +48,7 @@ def test_the_example_of_a_change_leaves_the_picture_where_it_is(page, stack):
     change.get_by_placeholder("id", exact=True).fill(image["id"])
     change.get_by_placeholder("id", exact=True).blur()
 
-    with page.expect_response(f"**/images/{image['id']}") as response:
+    with page.expect_response(f"**/images/{image['id']}*") as response:
         change.get_by_role("button", name="Execute").click()
 
     changed = response.value.json()
