@@ -23,6 +23,9 @@ let begun = null
 let hadWindow = false
 let fetched = null
 
+// Settles when the picture is shown, or has proved unloadable.
+export let tried = Promise.resolve()
+
 export const isDamaged = ({ error }) => error?.code === "corrupt-image"
 
 // Returns the picture at this address once it can be shown.
@@ -85,7 +88,7 @@ onShow((image, isNew) => {
   find("large").querySelector("canvas").replaceWith(canvas)
   if (isDamaged(image)) tell("none", "This file can't be shown.")
   else if (!isFinal(image)) tell("loading", progress(image.status))
-  else load(image, loading.signal)
+  else tried = load(image, loading.signal)
 })
 
 function tell(state, ...note) {

@@ -11,7 +11,7 @@ import "./playground.js"
 import { mayTryAgain } from "./accounts.js"
 import { activityAddress, addressOf, addressed as address, noteKey } from "./address.js"
 import { IMAGES, service } from "./api.js"
-import { dropPicture, isDamaged } from "./detail-picture.js"
+import { dropPicture, isDamaged, tried } from "./detail-picture.js"
 import { openSuccessor, refreshButton, refreshed } from "./detail-refresh.js"
 import { restoreButton, whyNotReplaced } from "./detail-replace.js"
 import { image, onShow, refresh, save, show, storedImage } from "./detail-state.js"
@@ -50,6 +50,8 @@ export async function openAddressed() {
     // An event may have come meanwhile.
     await refresh(id)
   } catch (error) {
+    // Loading a copy whose file has changed discards it, and then has the new file fetched.
+    if (error.status === 404 && image?.id === id && image.is_copy) await tried.then(() => refreshed)
     if (addressed() !== id) return
     if (error.status === 404 && (await openSuccessor().catch(() => false))) return
     if (addressed() !== id) return

@@ -5,9 +5,12 @@ from contextlib import closing
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.actions import visit
 from tests.browser.detail_view import SMALL, opened
+from tests.browser.interception import intercept
 from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
+from tests.support.polling import wait_until
 
 CHANGED = photo_jpeg(300, 100)
 
@@ -69,6 +72,23 @@ def test_opening_a_copy_whose_file_has_changed_shows_the_new_file(page, trial):
     file.write_bytes(CHANGED)
 
     opened(page, trial, copy)
+
+    expect_changed_picture(page)
+
+
+def test_the_new_file_is_shown_even_if_the_page_learns_first_that_the_old_copy_is_gone(page, shop, origin):
+    file = origin / "ibis.jpg"
+    copy = fetched(shop, "supplier", file)
+    file.write_bytes(CHANGED)
+    held = []
+    intercept(page, f"**/images/{copy['id']}/original", held.append)
+    visit(page, f"{shop.url}/#{copy['id']}")
+    wait_until(lambda: page.title() and held, "the request for the original", 30)
+    # That request makes the service discard the copy.
+    with page.expect_response(lambda response: response.url.endswith(copy["id"]) and response.status == 404):
+        refusal = held[0].fetch()
+
+    held[0].fulfill(response=refusal)
 
     expect_changed_picture(page)
 
