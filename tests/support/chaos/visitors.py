@@ -202,7 +202,7 @@ class Visitors:
         if self._faults.has_hindered_storing(self._copied_at.get(path, 0.0)):
             # A new copy is shown before its file is stored. Without that file, only the origin has the picture.
             shown = None
-        if not _is_postponed(status) and (verdict := self._judge_error(path, status, shown, began)):
+        if not _is_postponed(status) and (verdict := self._judge_error(path, status, shown, shown_at, began)):
             kinds = ", ".join(version.kind for version in self._origin.versions[path])
             self._found[verdict].append(
                 f"{path}.png: {status} after version {shown} of [{kinds}]: {response.text[:300]}"
@@ -218,10 +218,10 @@ class Visitors:
         self._found[WRONG].append(f"{path}.png?w={width} showed this path, version and width: {found}")
         return None
 
-    def _judge_error(self, path: int, status: str, shown: int | None, began: float) -> str | None:
+    def _judge_error(self, path: int, status: str, shown: int | None, shown_at: float, began: float) -> str | None:
         """Returns what is wrong with an error response, or None if it is allowed.
 
-        `shown`: the version that had been seen when the request began.
+        `shown`: the version that had been seen when the request began. `shown_at`: when that was.
         """
         versions = self._origin.versions[path]
         ends = [version.since for version in versions[1:]] + [time.monotonic()]
@@ -230,8 +230,8 @@ class Visitors:
             return None
         if status == "404" and self._was_withdrawn(path, began):
             return None
-        # An old picture stands in for an unreadable file only until the next fetch.
-        if status == "415" and self._has_lapsed(path, STILL_UNREADABLE, began):
+        # An old picture stands in for an unreadable file only until the next fetch. Then an outage finds no copy.
+        if status in ("415", "502") and self._has_lapsed(path, STILL_UNREADABLE, shown_at):
             return None
         if shown is not None and shown > max(deletions, default=-1):
             return UNAVAILABLE if status != "500" else WRONG

@@ -18,7 +18,8 @@ from tests.support.chaos.visitors import UNAVAILABLE, Visitors
         ([DAMAGED, DAMAGED], None),
     ],
 )
-def test_an_old_picture_may_end_only_when_the_file_stays_unreadable(files, verdict):
+@pytest.mark.parametrize("status", ["415", "502"])
+def test_an_old_picture_may_end_only_when_the_file_stays_unreadable(files, verdict, status):
     with running_origin() as origin:
         for file in files:
             origin.versions[0].append(Version(DAMAGED if file == DAMAGED else READABLE, time.monotonic()))
@@ -26,4 +27,7 @@ def test_an_old_picture_may_end_only_when_the_file_stays_unreadable(files, verdi
             httpx.get(f"{origin.url}0.png")
 
         visitors = Visitors([], origin, seed=1, as_owner=dict, faults=None)
-        assert visitors._judge_error(0, "415", shown=0, began=time.monotonic()) == verdict
+        now = time.monotonic()
+        assert visitors._judge_error(0, status, shown=0, shown_at=now, began=now + 60) == verdict
+        # A picture that is shown again afterwards has to stay.
+        assert visitors._judge_error(0, status, shown=0, shown_at=now + 60, began=now + 61) == UNAVAILABLE
