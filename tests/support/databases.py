@@ -21,6 +21,8 @@ from tests.support.stores import SqlStores
 
 # The sessions of a test's store, to select from.
 OTHERS = "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
+# The time limit of a call where a test isn't about time. On a busy machine, inserting a test's rows can take a while.
+AMPLE_SECONDS = 120
 
 
 @asynccontextmanager
@@ -63,7 +65,7 @@ async def execute(url: str, statement: str) -> None:
 
 
 @asynccontextmanager
-async def opened(url: str, pool_size: int = 2, time_limit_seconds: float = 10) -> AsyncIterator[SqlStores]:
+async def opened(url: str, pool_size: int = 2, time_limit_seconds: float = AMPLE_SECONDS) -> AsyncIterator[SqlStores]:
     store = SqlStores(url, pool_size, time_limit_seconds)
     try:
         yield store
@@ -73,7 +75,7 @@ async def opened(url: str, pool_size: int = 2, time_limit_seconds: float = 10) -
 
 def patient(store: SqlStores) -> AbstractContextManager[object]:
     """For the calls that must succeed, of a store with a short time limit."""
-    return patch.object(store.database, "time_limit_seconds", 30)
+    return patch.object(store.database, "time_limit_seconds", AMPLE_SECONDS)
 
 
 @asynccontextmanager
