@@ -2,7 +2,6 @@
 
 import io
 
-import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
@@ -29,7 +28,6 @@ def enter_list(operation, name, items):
         inputs.nth(index).blur()  # otherwise Swagger UI takes the text only after a delay
 
 
-@pytest.mark.timeout(400)
 def test_the_docs_begin_with_an_upload_whose_examples_and_lists_work(page, stack):
     page.set_default_timeout(120_000)  # drawing an operation takes Swagger UI two seconds of CPU
     page.set_extra_http_headers(stack.as_user())

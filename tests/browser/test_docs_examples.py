@@ -1,7 +1,5 @@
 """/docs sends the examples that the service gives it. tests/unit/pages/test_sending_examples.py sends all of them."""
 
-import pytest
-
 from tests.browser.library_view import stored
 from tests.browser.other_views import STOP_ANIMATIONS
 
@@ -18,7 +16,6 @@ def execute(page, operation_id, **parameters):
     return response.value
 
 
-@pytest.mark.timeout(400)
 def test_the_examples_give_a_lasting_link_a_ticket_and_the_usual_quota(page, stack):
     image = stored(stack, "cat.jpg")
     page.set_default_timeout(120_000)

@@ -1,12 +1,9 @@
 """Logging in at /docs, and sending its example of a change."""
 
-import pytest
 from playwright.sync_api import expect
 
 from tests.browser.library_view import stored
 from tests.browser.other_views import STOP_ANIMATIONS
-
-pytestmark = pytest.mark.timeout(400)
 
 
 def open_docs(page, url):

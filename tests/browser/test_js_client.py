@@ -27,8 +27,6 @@ const unsigned: string = createLoader("http://localhost/s/a", { parameters: { q:
 createLoader({ prefixes: { "/": "http://localhost/s/a", "/account/": null } })({ src: "/a.jpg", width: 400 })
 """
 
-pytestmark = pytest.mark.timeout(300)
-
 
 def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
     npm_install(tmp_path, CLIENT)

@@ -23,7 +23,6 @@ from tests.support.stack import Stack
 ROOT = Path(__file__).parents[2]
 
 # The first test's time includes making a realm, which takes a busy Keycloak more than a minute.
-pytestmark = pytest.mark.timeout(400)
 
 
 def set_up_keycloak(realm: KeycloakRealm, keycloak_url: str, gateway_url: str = "") -> None:

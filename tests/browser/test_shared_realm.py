@@ -14,7 +14,6 @@ from tests.support.forked import ForkedStack
 from tests.support.keycloak_realm import KeycloakRealm
 
 # Making a realm takes a busy Keycloak more than a minute.
-pytestmark = pytest.mark.timeout(400)
 
 ROLES = {
     "stranger": [],

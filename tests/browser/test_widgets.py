@@ -32,7 +32,7 @@ WIDGETS = {
     "Dropzone": ("Max filesize: 20MiB", ".dz-success .dz-remove"),
 }
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.slow
 
 
 def snippet(section, language):

@@ -18,7 +18,6 @@ from tests.support.chaos.servers import Servers
 SEED = 2921
 
 
-@pytest.mark.timeout(480)
 @pytest.mark.release
 def test_random_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keycloak_url: str, tmp_path: Path) -> None:
     # A higher rate overloads two slow cores, and the accepted uploads then depend on the machine.

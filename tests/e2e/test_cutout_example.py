@@ -215,7 +215,6 @@ def test_fetch_installs_only_the_pinned_file_and_only_once(plugin, tmp_path):
 
 
 @pytest.mark.release
-@pytest.mark.timeout(600)
 def test_real_model_cuts_a_person_and_a_product_beside_plain_pictures(plugin, tmp_path):
     fetched = run_python(plugin, plugin / "bin/cutout-fetch-model")
     assert fetched.returncode == 0, fetched.stderr

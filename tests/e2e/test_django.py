@@ -20,7 +20,7 @@ from tests.support.forked import ForkedStack
 from tests.support.programs import missing
 from tests.support.sockets import free_port
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = pytest.mark.slow
 
 GUIDE = (Path(__file__).parents[2] / "docs/guides/django.md").read_text()
 PLAIN = "\n\nclass Plain(models.Model):\n    photo = models.ImageField(max_length=20)\n"

@@ -92,7 +92,6 @@ def fresh_stack(tmp_path: Path) -> Iterator[Stack]:
         yield stack
 
 
-@pytest.mark.timeout(600)
 def test_the_description_is_true(fresh_stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Responses match /openapi.json.
 

@@ -9,7 +9,7 @@ from PIL import Image
 from tests.support.node import npm_install, run_in
 from tests.support.pictures import photo_jpeg
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.slow
 
 UV = Path(sys.executable).with_name("uv")
 

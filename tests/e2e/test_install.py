@@ -13,7 +13,7 @@ from PIL import Image
 
 from tests.support.stack import OneServer, Stack, free_port
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).with_name("uv")

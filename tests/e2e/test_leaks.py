@@ -26,7 +26,7 @@ from tests.support.polling import wait_until
 from tests.support.repeats import repeats
 from tests.support.sockets import free_port
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.slow
 
 WARM_UP_ROUNDS = 10
 PICTURE = photo_jpeg(32, 24)

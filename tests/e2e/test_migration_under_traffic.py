@@ -29,7 +29,7 @@ from tests.support.released.beside import PHOTO, program_of, width_of, within_ma
 from tests.support.released.record import object_store
 from tests.support.stack import Process, Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600), within_major_version]
+pytestmark = [pytest.mark.slow, within_major_version]
 
 IMAGES = 100_000
 BUCKET = "processed-images"

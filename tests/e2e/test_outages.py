@@ -65,7 +65,6 @@ def test_without_the_cache_uploads_and_reads_go_on(stack_without: Stack) -> None
     upload_and_read(stack_without)
 
 
-@pytest.mark.timeout(400)
 def test_a_worker_that_starts_without_the_broker_works_and_the_outage_shows(settings, tmp_path):
     missing = {"RABBITMQ_URL": f"amqp://127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}
     port = free_port()

@@ -44,7 +44,6 @@ def _write_script(file: Path, line: str) -> None:
     file.chmod(0o755)
 
 
-@pytest.mark.timeout(300)  # for a busy machine; it takes some ten seconds
 def test_from_a_fresh_checkout_to_a_picture(checkout: Path, environment: dict[str, str]) -> None:
     # when two are started at once
     with subprocess.Popen([checkout / "scripts/setup"], env=environment, stderr=subprocess.PIPE, text=True) as other:

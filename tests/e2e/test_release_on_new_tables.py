@@ -20,7 +20,7 @@ from tests.support.released.beside import PHOTO, program_of
 from tests.support.released.record import RECORDS, object_store
 from tests.support.stack import OneServer, Process, Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.slow
 
 # On its own tables, that release would then evict the source's pictures, and delete the retired results.
 FULL_SOURCE = "sources: {photos: {origin: ./origin, public: true, max_bytes: 1}}\n"

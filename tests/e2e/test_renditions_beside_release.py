@@ -21,7 +21,7 @@ from tests.support.released import LAST_RELEASE
 from tests.support.released.beside import PHOTO, program_of, width_of, within_major_version
 from tests.support.stack import Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600), within_major_version]
+pytestmark = [pytest.mark.slow, within_major_version]
 
 # The request, the name, and its new width. Names share pictures, leave them, and come back to freed ones.
 CHANGES = [

@@ -18,7 +18,6 @@ PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "25"), "go": ("go-nocgo",
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(480)  # Go first compiles its library, which takes minutes on a busy machine
 @pytest.mark.parametrize("name", ["curl", *repeats("java", "go", "node")])
 def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
     stack = embedded_stack

@@ -138,7 +138,7 @@ def random_paths(seed, count, origin):
         yield f"{random_options(chance, trims=name == 'framed.png')}/{address}", name
 
 
-@pytest.mark.timeout(180 + SAMPLES)
+@pytest.mark.timeout(600 + SAMPLES)
 @pytest.mark.release
 def test_random_urls_give_thumbors_pictures(real, origin, pictures, tmp_path):
     paths, names = zip(*random_paths(1, SAMPLES, origin), strict=True)

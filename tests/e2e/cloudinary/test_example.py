@@ -9,7 +9,7 @@ from tests.support.cloudinary.servers import BLUE, RED, get, plain, shown, start
 from tests.support.stack import Stack
 
 # The first test that needs Node also waits for `npm install`.
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("cloudinary"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("cloudinary")]
 
 
 @pytest.fixture(params=["server", "full_stack"])

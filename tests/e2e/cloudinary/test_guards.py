@@ -61,7 +61,6 @@ def test_python_reaches_only_loopback(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)  # it may have to wait for `npm install`
 def test_node_reaches_only_loopback(node_folder):
     (node_folder / "stub.cjs").write_text(STUB)
     (node_folder / "attempts.cjs").write_text(f"(async () => {{{ATTEMPTS}}})()")

@@ -9,7 +9,7 @@ from tests.support.cloudinary.clients import Refused
 from tests.support.cloudinary.servers import ACCOUNT, BLUE, RED, VAULT, get, plain, shown
 
 # The first test that needs Node also waits for `npm install`.
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]
 
 MP4 = b"\0\0\0\x18ftypmp42\0\0\0\0mp42isom" + bytes(2000)
 
