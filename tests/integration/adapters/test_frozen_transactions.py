@@ -79,7 +79,7 @@ async def test_the_timeouts_end_with_the_transaction(url):
     def script():
         return (yield store.database.prepared(TIMEOUTS), {})
 
-    async with opened(url, 1) as store:
+    async with opened(url, 1, time_limit_seconds=10) as store:
         async with store.database.transaction() as connection:
             assert (await connection.execute(TIMEOUTS)).one() == ("17500ms", "12500ms")
         assert tuple((await store.database.run(script, durable=False))[0]) == ("17500ms", "12500ms")
@@ -88,7 +88,7 @@ async def test_the_timeouts_end_with_the_transaction(url):
 
 async def test_only_a_stricter_timeout_of_the_operator_stays(database):
     url = f"{database}?idle_in_transaction_session_timeout=1d&statement_timeout=9s"
-    async with opened(url) as store, store.database.transaction() as connection:
+    async with opened(url, time_limit_seconds=10) as store, store.database.transaction() as connection:
         assert (await connection.execute(TIMEOUTS)).one() == ("17500ms", "9s")
 
 

@@ -260,7 +260,7 @@ async def test_a_metric_says_how_much_of_the_quota_is_used(sqlite_url: str) -> N
 async def test_sqlite_makes_its_folder_and_keeps_what_it_committed(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path / 'a 100% new' / 'folder?' / 'images.db'}"
     await asyncio.to_thread(upgrade, url)
-    async with opened(url) as store, store._engine.connect() as connection:
+    async with opened(url, time_limit_seconds=10) as store, store._engine.connect() as connection:
         pragmas = [
             (await connection.exec_driver_sql(f"PRAGMA {name}")).scalar()
             for name in ("journal_mode", "synchronous", "fullfsync", "foreign_keys", "busy_timeout", "temp_store")
