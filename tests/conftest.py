@@ -26,6 +26,7 @@ from gateway.images.new_files import NEW_FILES
 # A failed assertion there then shows its values. This must come before the package is imported.
 pytest.register_assert_rewrite("tests.support")
 
+from tests.support.databases import TEMPLATES  # noqa: E402
 from tests.support.programs import missing  # noqa: E402
 from tests.support.stand_in_issuer import running_stand_in  # noqa: E402
 
@@ -77,6 +78,12 @@ def pytest_collection_finish() -> None:
     That takes a tenth off the time of the unit tests.
     """
     gc.freeze()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def templates_are_dropped() -> Iterator[None]:
+    with TEMPLATES:
+        yield
 
 
 @pytest.fixture(scope="session", autouse=True)

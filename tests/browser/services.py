@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.commands import run_command
 from tests.support.forked import ForkedStack
 
@@ -52,7 +52,6 @@ def migrated_services(settings):
         services = own_services(settings)
         environment = thread.submit(services.__enter__).result()
         try:
-            thread.submit(migrate, environment).result()
             yield environment
         finally:
             thread.submit(services.__exit__, None, None, None).result()

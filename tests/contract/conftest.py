@@ -1,6 +1,5 @@
 """The stores that the contract suites run over."""
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import replace
@@ -11,12 +10,11 @@ import pytest
 
 from common.adapters.sql.accounts.quotas import SqlQuotaStore
 from common.adapters.sql.connections.sqlite_executor import SqliteExecutor
-from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from common.ports.upkeep import Upkeep
 from gateway.state import Gateway
 from tests.conftest import require_url
-from tests.support.databases import postgres_database, sqlite_database
+from tests.support.databases import migrated_template, postgres_database, sqlite_database
 from tests.support.gateway import running
 from tests.support.stores import AllStores, SqlStores
 
@@ -73,8 +71,7 @@ async def migrated(
                 else:
                     server = settings.postgres_url.get_secret_value()
                     require_url("PostgreSQL", server, 5432)
-                    url = await stack.enter_async_context(postgres_database(server))
-                    await asyncio.to_thread(upgrade, url)
+                    url = await stack.enter_async_context(postgres_database(server, migrated_template(server)))
                 urls[kind] = url
             return urls[kind]
 

@@ -25,6 +25,7 @@ from common.runtime.overlap import overlap
 from common.wiring import open_blobs
 from tests.conftest import require_services
 from tests.support.broker import management_url
+from tests.support.databases import migrated_template
 from tests.support.nginx import nginx_before
 from tests.support.pgbouncer import through_pgbouncer
 from tests.support.redis_servers import claimed_database
@@ -72,14 +73,14 @@ async def _remove_objects(settings: Settings) -> None:
 
 
 @pytest.fixture(scope="session")
-def service_environment(settings: Settings) -> Iterator[dict[str, str]]:
+def migrated_environment(settings: Settings) -> Iterator[dict[str, str]]:
     """For this session alone."""
     with own_services(settings) as environment:
         yield environment
 
 
 @contextmanager
-def own_services(settings: Settings) -> Iterator[dict[str, str]]:
+def own_services(settings: Settings, *, is_migrated: bool = True) -> Iterator[dict[str, str]]:
     """Returns the settings of a database, a vhost, a cache and an S3_PREFIX that nobody else uses."""
     postgres = settings.postgres_url.get_secret_value()
     rabbitmq = settings.rabbitmq_url.get_secret_value()
@@ -93,7 +94,8 @@ def own_services(settings: Settings) -> Iterator[dict[str, str]]:
         "KEYCLOAK_URL": settings.keycloak_url,
         "S3_PREFIX": name,
     }
-    _sql(postgres, f"CREATE DATABASE {name}")
+    template = f" TEMPLATE {urlsplit(migrated_template(postgres)).path[1:]}" if is_migrated else ""
+    _sql(postgres, f"CREATE DATABASE {name}{template}")
     management(settings, "PUT", f"vhosts/{name}")
     try:
         with claimed_database(redis) as cache:
@@ -102,12 +104,6 @@ def own_services(settings: Settings) -> Iterator[dict[str, str]]:
         management(settings, "DELETE", f"vhosts/{name}")
         _sql(postgres, f"DROP DATABASE {name} WITH (FORCE)")
         asyncio.run(_remove_objects(settings.model_copy(update={"s3_prefix": f"{name}/"})))
-
-
-@pytest.fixture(scope="session")
-def migrated_environment(service_environment: dict[str, str]) -> dict[str, str]:
-    migrate(service_environment)
-    return service_environment
 
 
 def migrate(environment: dict[str, str]) -> None:
@@ -195,7 +191,6 @@ def stack_of_its_own(mode: str, settings: Settings, folder: Path) -> Iterator[St
             stack = OneServer(folder, {})
         else:
             environment = services.enter_context(own_services(settings))
-            migrate(environment)
             stack = Stack(folder, environment, settings.issuer)
         stack.environment |= {"TMPDIR": str(folder), "LEASE_SECONDS": "5"}
         with _running(stack, workers=1):

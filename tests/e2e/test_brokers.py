@@ -13,7 +13,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.brokers import broker_environment
 from tests.support.commands import run_command
 from tests.support.forked import ForkedProcess, ForkedStack
@@ -88,7 +88,6 @@ def installed(folder, settings, more):
         own_services(settings) as services,
         closing(Installation(folder, services | QUICK | more, settings.issuer)) as stack,
     ):
-        migrate(services)
         stack.start_worker()
         stack.start_gateway()
         stack.wait_for_worker()

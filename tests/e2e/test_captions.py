@@ -13,8 +13,9 @@ import pytest
 from tests.support.commands import run_command
 from tests.support.credited_files import saved, xmp
 from tests.support.direct_uploads import UPLOADS, announcement
+from tests.support.forked import ForkedServer
 from tests.support.polling import wait_until
-from tests.support.stack import OneServer
+from tests.support.repeats import repeats
 
 IMAGES = "/api/v1/images"
 FILES = Path(__file__).parents[1] / "data" / "captions"
@@ -96,7 +97,7 @@ def test_a_copy_gets_them_with_its_first_picture_and_its_path_shows_none(tmp_pat
     origin = tmp_path / "photos"
     origin.mkdir()
     (origin / "a.jpg").write_bytes(captioned("harbour"))
-    with closing(OneServer(tmp_path, {})) as server:
+    with closing(ForkedServer(tmp_path, {})) as server:
         command = server.command()
         server.command = lambda: [*command, "--public-source", f"photos={origin}"]
         server.start_gateway()
@@ -127,6 +128,7 @@ def forget_facts(stack):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("own_stack", ["serve", *repeats("services")], indirect=True)
 def test_the_command_reads_stored_images_and_names_a_lost_file(own_stack):
     stack = own_stack
     user = stack.as_user()

@@ -19,6 +19,7 @@ from tests.e2e.conftest import stack_of_its_own
 from tests.support.chaos.system import children_of
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.repeats import repeats
 from tests.support.stack import Stack
 
 pytestmark = pytest.mark.slow
@@ -82,7 +83,7 @@ def _frozen_render(stack: Stack) -> tuple[str, int]:
     return ids[-1], pid
 
 
-@pytest.mark.parametrize("shared_stack", ["serve", "services", "embedded"], indirect=True)
+@pytest.mark.parametrize("shared_stack", ["serve", "services", *repeats("embedded")], indirect=True)
 def test_sigterm_finishes_what_runs_and_the_next_start_finds_everything_as_it_was(own_stack: Stack) -> None:
     # given a busy service
     user = own_stack.as_user()

@@ -12,7 +12,7 @@ from uuid import uuid4
 import pytest
 
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.broker import open_broker
 from tests.support.commands import run_command
 from tests.support.databases import execute
@@ -32,7 +32,6 @@ def doctor(environment: dict[str, str], *arguments: str) -> tuple[int, dict[str,
 def migrated_environment(settings: Settings) -> Iterator[dict[str, str]]:
     """Of its own: what other tests leave with the dead letters, or in the buckets, is worth a warning."""
     with own_services(settings) as environment:
-        migrate(environment)
         yield environment
 
 
@@ -139,10 +138,10 @@ def test_services_that_take_connections_and_say_nothing(migrated_environment: di
     assert max(each["seconds"] for each in found.values()) < 20
 
 
-def test_a_database_that_is_not_migrated(service_environment: dict[str, str]) -> None:
-    postgres = service_environment["POSTGRES_URL"].rpartition("/")[0] + "/postgres"
+def test_a_database_that_is_not_migrated(migrated_environment: dict[str, str]) -> None:
+    postgres = migrated_environment["POSTGRES_URL"].rpartition("/")[0] + "/postgres"
 
-    status, found, _ = doctor(service_environment | {"POSTGRES_URL": postgres})
+    status, found, _ = doctor(migrated_environment | {"POSTGRES_URL": postgres})
 
     assert status == 1
     assert found["database"]["advice"] == "Run: image-processor migrate"

@@ -18,7 +18,7 @@ import pytest
 
 from cli.main import main
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.chaos.proxy import Proxy
 from tests.support.commands import Ended, run_command
 from tests.support.forked import ForkedStack
@@ -118,7 +118,6 @@ def services(settings: Settings, way_to_store: Proxy, tmp_path_factory: pytest.T
     Its worker gives up at the first outage.
     """
     with own_services(settings) as environment:
-        migrate(environment)
         stack = ForkedStack(tmp_path_factory.mktemp("failed"), environment | QUICK, settings.issuer)
         try:
             stack.start_gateway()

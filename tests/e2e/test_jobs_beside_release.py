@@ -32,7 +32,8 @@ def test_each_version_takes_up_the_others_jobs(settings, tmp_path):
     (tmp_path / "fonts").mkdir()
     (tmp_path / "fonts" / "other.ttf").write_text("Makes a worker of another kind.")
     with ExitStack() as cleanup:
-        environment = cleanup.enter_context(own_services(settings)) | {"S3_PREFIX": f"beside-{uuid4().hex}"}
+        environment = cleanup.enter_context(own_services(settings, is_migrated=False))
+        environment |= {"S3_PREFIX": f"beside-{uuid4().hex}"}
         other_fonts = environment | {"FONTS_DIR": str(tmp_path / "fonts")}
         old = cleanup.enter_context(closing(Stack(tmp_path / "code", other_fonts, settings.issuer, program)))
         today = cleanup.enter_context(closing(ForkedStack(tmp_path, environment, settings.issuer)))

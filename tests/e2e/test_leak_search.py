@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.forked import ForkedServer, ForkedStack
 from tests.support.leaks.scene import source_settings
 from tests.support.leaks.search import search
@@ -29,7 +29,6 @@ def service(request, settings, tmp_path_factory):
             stack = ForkedServer(folder, {})
         else:
             environment = running.enter_context(own_services(settings))
-            migrate(environment)
             stack = ForkedStack(folder, environment, settings.issuer)
         running.enter_context(closing(stack))
         stack.environment |= source_settings(stack)

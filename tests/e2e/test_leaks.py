@@ -15,7 +15,7 @@ from common.domain.jobs.message import JobMessage
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.brokers import BROKERS, own_queues
 from tests.support.census import PERIODS, census, leaks
 from tests.support.chaos.proxy import Proxy
@@ -49,7 +49,6 @@ ADAPTERS_PAUSES = (
 @pytest.fixture(scope="module")
 def services(settings):
     with own_services(settings) as environment:
-        migrate(environment)
         yield environment | {"MINIO_ENDPOINT": settings.minio_endpoint, "S3_PREFIX": f"leaks-{uuid4().hex}"}
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from common.config.settings import Settings
 from common.runtime.http_server import allow_open_files
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.chaos.system import children_of
 from tests.support.databases import poll
 from tests.support.forked import ForkedStack
@@ -33,7 +33,6 @@ def shared_stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) 
     """
     allow_open_files()
     with own_services(settings) as environment, ExitStack() as running:
-        migrate(environment)
         stacks = []
         for workers in (1, 0):
             stack = ForkedStack(tmp_path_factory.mktemp("crowd"), environment | {"LEASE_SECONDS": "6"}, settings.issuer)

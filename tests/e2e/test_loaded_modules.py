@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.pictures import jpeg, photo
 from tests.support.stack import OneServer, Stack
 
@@ -47,7 +47,6 @@ def loaded_after_an_upload(stack):
 
 def test_gateway_and_worker_load_only_what_they_use(settings, tmp_path):
     with own_services(settings) as environment:
-        migrate(environment)
         gateway, worker = loaded_after_an_upload(Stack(tmp_path, environment, settings.issuer, PROGRAM))
 
     assert gateway & (BY_NONE | {"alembic", "aiosqlite", "worker"}) == set()

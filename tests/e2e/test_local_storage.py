@@ -8,7 +8,7 @@ import pytest
 from PIL import Image
 
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack
@@ -35,7 +35,6 @@ def stack(settings: Settings, tmp_path: Path, volume: Path) -> Iterator[Stack]:
     folder = tmp_path / "programs"
     folder.mkdir()
     with own_services(settings) as addresses:
-        migrate(addresses)
         stack = ForkedStack(folder, addresses | local, settings.issuer)
         try:
             yield stack

@@ -22,7 +22,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from common.config.settings import Settings
 from tests.conftest import require_url
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.forked import ForkedProcess, ForkedStack
 from tests.support.observability import FOLDER, ROOT, dashboards, expressions, filled_in, rules, run_promtool
 from tests.support.pictures import photo_jpeg
@@ -84,7 +84,6 @@ def observed(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> It
     require_url("RabbitMQ's plugin rabbitmq_prometheus", rabbitmq, RABBITMQ_METRICS_PORT)
     configured = {"MEASURE_INTERVAL_SECONDS": "1", "RATE_LIMIT": "off", "SOURCES": f"shop={ROOT / 'samples'}"}
     with own_services(settings) as environment:
-        migrate(environment)
         stack = ForkedStack(folder, environment | configured, settings.issuer)
         ports = {"gateway": stack.port, "worker": free_port(), "prometheus": free_port()}
         addresses = {name: f"127.0.0.1:{port}" for name, port in ports.items()}

@@ -129,7 +129,8 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
 
     (tmp_path / "last").mkdir()
     with ExitStack() as cleanup:
-        environment = cleanup.enter_context(own_services(settings)) | cleanup.enter_context(sources_of(origin))
+        environment = cleanup.enter_context(own_services(settings, is_migrated=False))
+        environment |= cleanup.enter_context(sources_of(origin))
         environment |= {"S3_PREFIX": prefix}
         last = cleanup.enter_context(closing(Stack(tmp_path / "last", environment, settings.issuer, program)))
         today = cleanup.enter_context(closing(ForkedStack(tmp_path, environment, settings.issuer)))

@@ -69,7 +69,7 @@ def test_a_worker_that_starts_without_the_broker_works_and_the_outage_shows(sett
     missing = {"RABBITMQ_URL": f"amqp://127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}
     port = free_port()
     with (
-        own_services(settings) as services,
+        own_services(settings, is_migrated=False) as services,
         closing(ForkedStack(tmp_path, services | missing, settings.issuer)) as stack,
     ):
         migrate(services)
@@ -118,7 +118,10 @@ def test_a_gateway_that_starts_while_the_issuer_is_unavailable_accepts_tokens(mi
 
 
 def test_programs_that_start_before_the_migration_wait_for_it(settings: Settings, tmp_path: Path) -> None:
-    with own_services(settings) as environment, closing(ForkedStack(tmp_path, environment, settings.issuer)) as stack:
+    with (
+        own_services(settings, is_migrated=False) as environment,
+        closing(ForkedStack(tmp_path, environment, settings.issuer)) as stack,
+    ):
         port = free_port()
         worker = ForkedProcess(["worker"], stack.environment | {"WORKER_PORT": str(port)}, tmp_path / "worker.log")
         stack.workers.append(worker)

@@ -16,7 +16,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from common.config.settings import Settings
-from tests.e2e.conftest import management, migrate, own_services
+from tests.e2e.conftest import management, own_services
 from tests.support.chaos.proxy import Proxy
 from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
@@ -117,7 +117,6 @@ def resident_bytes(process: Process) -> int:
 @contextmanager
 def running_gateway(settings: Settings, folder: Path, **more: str) -> Iterator[Stack]:
     with own_services(settings) as environment:
-        migrate(environment)
         environment |= {"RATE_LIMIT": "off", "WORKER_PROCESSES": "1", "DISPATCH_INTERVAL_SECONDS": "0.2"}
         with closing(ForkedStack(folder, environment | more, settings.issuer)) as stack:
             stack.start_gateway()

@@ -67,7 +67,8 @@ def final_result(stack, image, name, width):
 def test_mixed_changes_of_names_lose_no_picture(settings, tmp_path):
     program = program_of(LAST_RELEASE, tmp_path / "code")
     with ExitStack() as cleanup:
-        environment = cleanup.enter_context(own_services(settings)) | {"S3_PREFIX": f"beside-{uuid4().hex}"}
+        environment = cleanup.enter_context(own_services(settings, is_migrated=False))
+        environment |= {"S3_PREFIX": f"beside-{uuid4().hex}"}
         old = cleanup.enter_context(closing(Stack(tmp_path / "code", environment, settings.issuer, program)))
         today = cleanup.enter_context(closing(ForkedStack(tmp_path, environment, settings.issuer)))
 

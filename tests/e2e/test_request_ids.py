@@ -10,7 +10,7 @@ import pytest
 
 from common.adapters.rabbitmq.queue import RabbitMqQueue
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
@@ -51,7 +51,6 @@ def split(settings: Settings, tmp_path: Path) -> Iterator[Stack]:
     So the dispatcher is part of every picture's life.
     """
     with own_services(settings) as addresses:
-        migrate(addresses)
         asyncio.run(create_queues(addresses["RABBITMQ_URL"]))
         stack = ForkedStack(
             tmp_path, addresses | {"RABBITMQ_URL": f"amqp://guest:guest@127.0.0.1:{free_port()}/"}, settings.issuer

@@ -9,8 +9,8 @@ import pytest
 
 from tests.support.commands import run_command
 from tests.support.credited_files import NAME, exif, saved
+from tests.support.forked import ForkedServer
 from tests.support.polling import wait_until
-from tests.support.stack import OneServer
 
 pytestmark = pytest.mark.slow
 
@@ -25,7 +25,7 @@ def serving(folder, **settings):
         (folder / "photos/a.jpg").write_bytes(saved("JPEG", exif=exif()))
     source = "sources: {photos: {origin: ./photos, public: true, owner: desk, max_bytes: 5000000}}\n"
     (folder / "config.yaml").write_text(source)
-    with closing(OneServer(folder, settings)) as server:
+    with closing(ForkedServer(folder, settings)) as server:
         server.start_gateway()
         yield server
         server.stop()

@@ -17,6 +17,7 @@ from tests.support.forked import ForkedProcess, ForkedServer, ForkedStack
 from tests.support.polling import wait_until
 from tests.support.released.archives import restored, unpack
 from tests.support.released.record import ENVIRONMENT, PHOTO, RECORDS, object_store
+from tests.support.repeats import repeats
 from tests.support.sockets import free_port
 
 BEFORE_MARKERS = RECORDS / "8840eb10"
@@ -30,9 +31,7 @@ def cleanup():
 
 @pytest.fixture
 def services(settings, cleanup):
-    environment = cleanup.enter_context(own_services(settings))
-    migrate(environment)
-    return environment
+    return cleanup.enter_context(own_services(settings))
 
 
 @pytest.fixture
@@ -97,7 +96,7 @@ def assert_refuses_to_start(installation, *arguments):
     assert ("S3_PREFIX" in said, "claim-bucket" in said, "Traceback" in said) == (True, True, False), said
 
 
-@pytest.mark.parametrize("store", ["bucket", "folder"])
+@pytest.mark.parametrize("store", ["bucket", *repeats("folder")])
 def test_a_second_stack_starts_only_after_it_has_claimed_the_store(
     store, services, settings, cleanup, stack_in, tmp_path
 ):
@@ -111,7 +110,6 @@ def test_a_second_stack_starts_only_after_it_has_claimed_the_store(
     image_id = upload(first)
     assert first.stop() == [0, 0, 0]
     second = stack_in("second", cleanup.enter_context(own_services(settings)) | shared)
-    migrate(second.environment)
 
     assert_refuses_to_start(second, "gateway")
     assert_refuses_to_start(second, "worker")
@@ -133,7 +131,10 @@ def test_a_second_stack_starts_only_after_it_has_claimed_the_store(
 
 def test_a_gateway_that_waited_for_its_migration_refuses_requests(services, settings, cleanup, stack_in):
     stack_in("first", services).start_gateway()
-    second = stack_in("second", cleanup.enter_context(own_services(settings)) | {"S3_PREFIX": services["S3_PREFIX"]})
+    second = stack_in(
+        "second",
+        cleanup.enter_context(own_services(settings, is_migrated=False)) | {"S3_PREFIX": services["S3_PREFIX"]},
+    )
     second.start_gateway()
     migrate(second.environment)
 

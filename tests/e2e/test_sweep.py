@@ -118,9 +118,9 @@ def test_an_image_whose_object_is_gone_is_named(embedded: Stack) -> None:
     assert embedded.http.get(f"/api/v1/images/{image_id}", headers=user).status_code == 200
 
 
-def test_a_database_that_is_not_migrated_is_refused(service_environment: dict[str, str]) -> None:
-    postgres = service_environment["POSTGRES_URL"].rpartition("/")[0] + "/postgres"
-    status, lines, said = sweep("--dry-run", **service_environment | {"POSTGRES_URL": postgres})
+def test_a_database_that_is_not_migrated_is_refused(migrated_environment: dict[str, str]) -> None:
+    postgres = migrated_environment["POSTGRES_URL"].rpartition("/")[0] + "/postgres"
+    status, lines, said = sweep("--dry-run", **migrated_environment | {"POSTGRES_URL": postgres})
     assert (status, lines) == (1, [])
     assert "run: image-processor migrate" in said
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
@@ -38,7 +38,6 @@ def traced(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -
             stack.close()
         return
     with own_services(settings) as addresses:
-        migrate(addresses)
         stack = ForkedStack(tmp_path, addresses, settings.issuer)
         try:
             yield stack

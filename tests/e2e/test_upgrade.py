@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.forked import ForkedStack
 from tests.support.later_version import LATER_PROGRAM
 from tests.support.pictures import photo_jpeg
@@ -22,7 +22,6 @@ STALE_SECONDS = "3"
 def versions(settings: Settings, tmp_path: Path) -> Iterator[tuple[Stack, Stack]]:
     """An old gateway and a new one, over the same services; no worker yet."""
     with own_services(settings) as environment:
-        migrate(environment)
         environment |= {"DISPATCH_INTERVAL_SECONDS": "0.2", "WORKER_PROCESSES": "1", "STALE_SECONDS": STALE_SECONDS}
         folders = tmp_path / "old", tmp_path / "new"
         for folder in folders:

@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing
 import pytest
 from PIL import Image
 
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.forked import ForkedServer, ForkedStack
 from tests.support.raw_files import dng
 from tests.support.repeats import repeats
@@ -30,7 +30,6 @@ def site(request, settings, tmp_path_factory):
             stack = ForkedServer(folder, sources)
         else:
             environment = running.enter_context(own_services(settings))
-            migrate(environment)
             stack = ForkedStack(folder, environment | sources, settings.issuer)
         running.enter_context(closing(stack)).start()
         yield stack, media

@@ -1,25 +1,21 @@
 """Migrated databases of a test module's own."""
 
-import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
-from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from tests.conftest import require_url
-from tests.support.databases import postgres_database, sqlite_database
+from tests.support.databases import migrated_template, postgres_database, sqlite_database
 
 
 @pytest.fixture(scope="session")
-async def postgres_template(settings: Settings) -> AsyncIterator[str]:
+def postgres_template(settings: Settings) -> str:
     """The URL of one that is only copied, which is quicker than the migrations."""
     server = settings.postgres_url.get_secret_value()
     require_url("PostgreSQL", server, 5432)
-    async with postgres_database(server) as url:
-        await asyncio.to_thread(upgrade, url)
-        yield url
+    return migrated_template(server)
 
 
 @pytest.fixture(scope="module")

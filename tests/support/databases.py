@@ -4,7 +4,7 @@ import asyncio
 import sqlite3
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, contextmanager
 from functools import cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -23,6 +23,8 @@ from tests.support.stores import SqlStores
 OTHERS = "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
 # The time limit of a call where a test isn't about time. On a busy machine, inserting a test's rows can take a while.
 AMPLE_SECONDS = 120
+# tests/conftest.py closes this at the end of a run.
+TEMPLATES = ExitStack()
 
 
 @asynccontextmanager
@@ -39,6 +41,20 @@ async def postgres_database(url: str, copy_of: str | None = None) -> AsyncIterat
         await execute(url, f'DROP DATABASE "{name}" WITH (FORCE)')
 
 
+@cache
+def migrated_template(url: str) -> str:
+    """Returns the URL of a migrated database beside that of `url`, which is only for copying.
+
+    A copy is quicker than the migrations. It gets an id of its own, because the first program to use it writes that.
+    """
+    name = f"template_{uuid4().hex}"
+    template = urlsplit(url)._replace(path=f"/{name}").geturl()
+    _in_thread(asyncio.run, execute(url, f'CREATE DATABASE "{name}"'))
+    TEMPLATES.callback(lambda: _in_thread(asyncio.run, execute(url, f'DROP DATABASE "{name}" WITH (FORCE)')))
+    _in_thread(upgrade, template)
+    return template
+
+
 def sqlite_database(folder: Path) -> str:
     """Returns the URL of a new, migrated database in the folder.
 
@@ -50,10 +66,15 @@ def sqlite_database(folder: Path) -> str:
 
 @cache
 def migrated_sqlite() -> bytes:
-    # In a thread, because the caller may run an event loop.
-    with TemporaryDirectory() as folder, ThreadPoolExecutor(1) as thread:
-        thread.submit(upgrade, f"sqlite:///{folder}/images.db").result()
+    with TemporaryDirectory() as folder:
+        _in_thread(upgrade, f"sqlite:///{folder}/images.db")
         return Path(folder, "images.db").read_bytes()
+
+
+def _in_thread(function, argument):
+    """Calls a function that needs an event loop of its own, because the caller may run one."""
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(function, argument).result()
 
 
 async def execute(url: str, statement: str) -> None:

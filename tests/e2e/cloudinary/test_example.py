@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.cloudinary.example import app as app
 from tests.support.cloudinary.example import urls_on
 from tests.support.cloudinary.servers import BLUE, RED, get, plain, shown, started
@@ -19,10 +19,8 @@ def service(request):
 
 @pytest.fixture
 def full_stack(settings, tmp_path):
-    with own_services(settings) as environment:
-        migrate(environment)
-        with started(Stack(tmp_path, environment, settings.issuer)) as stack:
-            yield stack
+    with own_services(settings) as environment, started(Stack(tmp_path, environment, settings.issuer)) as stack:
+        yield stack
 
 
 def test_the_application_uploads_shows_replaces_and_deletes(app, service):

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
@@ -58,7 +58,6 @@ def repeated(findings: Path) -> dict[str, int]:
 @pytest.fixture
 def stack(settings: Settings, tmp_path: Path, findings: Path) -> Iterator[Stack]:
     with own_services(settings) as environment:
-        migrate(environment)
         environment |= {"WATCHED": str(findings), "PYTHONPATH": str(ROOT)}
         stack = Stack(tmp_path, environment, settings.issuer, (sys.executable, "-m", "tests.support.watched"))
         try:

@@ -45,7 +45,7 @@ def running(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) 
         migrate(made)
         yield made
         return
-    with own_services(settings) as addresses:
+    with own_services(settings, is_migrated=False) as addresses:
         made = load(**often, **{name.lower(): url for name, url in addresses.items()})
         migrate(made)
         yield made

@@ -21,7 +21,7 @@ def unpack(archive, folder):
 
 def restored(folder, settings, cleanup):
     """Puts the dump and the objects on the services, and returns the programs' environment."""
-    services = cleanup.enter_context(own_services(settings))
+    services = cleanup.enter_context(own_services(settings, is_migrated=False))
     store = object_store(settings)
     asyncio.run(execute(services["POSTGRES_URL"], (folder / "database.sql").read_text(encoding="utf-8")))
     migrate(services)

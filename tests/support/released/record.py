@@ -261,7 +261,7 @@ def record_embedded(folder, program, offer):
 
 def record_distributed(folder, program, offer):
     settings = load()
-    with own_services(settings) as services:
+    with own_services(settings, is_migrated=False) as services:
         assert Process(["migrate"], services, folder / "migrate.log", program).wait() == 0
         with closing(Stack(folder, services | ENVIRONMENT | LINK_KEYS, settings.issuer, program)) as stack:
             stack.start()
