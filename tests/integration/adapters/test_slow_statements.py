@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 import trustme
-from sqlalchemy import exc, func, select, text
+from sqlalchemy import event, exc, func, select, text
 from structlog.testing import capture_logs
 
 from common.errors import Unavailable
@@ -69,6 +69,42 @@ async def test_a_long_transaction_of_quick_statements_is_not_silent(database, dr
         async with db.connected() as first, db.connected() as second:
             assert session in {await first.scalar(SESSION), await second.scalar(SESSION)}
     assert drops() == []
+
+
+@pytest.fixture
+def no_sweeps(monkeypatch):
+    monkeypatch.setattr("common.adapters.sql.connections.postgres_pool.SWEEP_SECONDS", 3600)
+
+
+async def test_the_questions_about_a_call_share_a_connection(database, no_sweeps):
+    connections = []
+    async with opened(database, 1) as store, store.connected():
+        event.listen(store._engine.sync_engine, "connect", lambda connection, _: connections.append(connection))
+        pool = store.database._calls._pool
+
+        for _ in range(3):
+            pool.ask_server(60)
+            await pool._question
+
+    assert len(connections) == 1
+
+
+async def test_a_silent_connection_spares_one_that_responds(database, drops, no_sweeps):
+    async with impatient(database) as (db, _), db.connected() as silent:
+        driver = (await silent.get_raw_connection()).driver_connection
+        driver._transport.pause_reading()
+        stuck = asyncio.create_task(driver.execute("SELECT"))
+        # The second call begins later, so the first one counts as silent first.
+        await asyncio.sleep(PATIENCE / 2)
+        async with db.connected() as other:
+            responding = (await other.get_raw_connection()).driver_connection
+            while not drops():
+                await other.scalar(select(func.pg_sleep(0.05)))
+
+        is_spared = not responding.is_closed()
+        driver._transport.resume_reading()
+        await stuck
+    assert is_spared
 
 
 async def test_a_response_that_the_server_cannot_send_is_silence(database, drops):

@@ -1,8 +1,8 @@
 """Executes calls on PostgreSQL's pool, and repeats on a new connection those that are safe to repeat.
 
 A connection is bad if it breaks, refuses a write as read-only, or is silent for a third of the time limit. A call that
-the server works on isn't silent. A fault has probably hit all connections, so all are dropped. A write of unknown
-outcome is never repeated.
+the server works on isn't silent. A fault has probably hit all connections, so the others are dropped too. A write of
+unknown outcome is never repeated.
 """
 
 import asyncio
@@ -84,7 +84,7 @@ class _Watch:
                 self._pool.ask_server(self._patience / 2)
             self._timer = self._task.get_loop().call_later(min(left, self._patience / 4), self._check_silence)
             return
-        self._pool.drop_with(self._session, f"one was silent for {self._patience:.1f} s")
+        self._pool.drop_silent(self._session, f"one was silent for {self._patience:.1f} s")
         if self._attempt.is_quick:
             self._attempt.had_bad_connection = True
             # The call cancels its own statement. Closing from here would cut that request short, which crashes

@@ -34,6 +34,7 @@ class Session:
     """One connection, as SQLAlchemy and asyncpg know it.
 
     `active_at`: when a call began or ended, or the server worked on it.
+    `is_suspect`: it is closed as soon as it is idle. `is_doubted`: it was in a call when another one went silent.
     """
 
     sql: Any
@@ -41,6 +42,7 @@ class Session:
     active_at: float
     is_new: bool = True
     is_suspect: bool = False
+    is_doubted: bool = False
 
     def quiet_seconds(self) -> float:
         return time.monotonic() - self.active_at
@@ -93,10 +95,25 @@ class PostgresPool:
                 each.is_suspect = True
             self._close_spare()
 
+    def drop_silent(self, silent: Session, reason: str) -> None:
+        """Closes a silent connection and the idle ones. One fault does so only once.
+
+        Those that are in a call stay if it ends well. A busy machine can look silent, and replacing connections that
+        work would make it busier.
+        """
+        if not (silent.is_suspect or silent.is_doubted):
+            log.warning("dropping the connections to the database", reason=reason, connections=len(self._all))
+            for each in self._all:
+                each.is_doubted = True
+                each.is_suspect |= each in self._idle
+            self._close_spare()
+        silent.is_suspect = True
+
     def ask_server(self, seconds: float) -> None:
         """Begins to update every `active_at`.
 
-        The question takes no slot, because slow statements may have them all.
+        The question takes no slot, because slow statements may have them all. Its connection stays until the next
+        sweep, because more questions are likely.
         """
         if not (self._is_closed or self._is_behind_pooler) and (self._question is None or self._question.done()):
             self._question = asyncio.create_task(self._ask(seconds))
@@ -117,7 +134,7 @@ class PostgresPool:
                     asked_at = time.monotonic()
                     ago = dict(await asking.driver.fetch(_ACTIVITY, asking.driver.get_server_pid()))
                 finally:
-                    asking.is_suspect |= not ago or len(self._all) > self._slots.limit
+                    asking.is_suspect |= not ago
                     self._put_back(asking)
             self._is_behind_pooler = not ago
             for each in self._all:
@@ -144,6 +161,7 @@ class PostgresPool:
         else:
             session.active_at = time.monotonic()
             session.is_new = False
+            session.is_doubted = False
             self._idle.append(session)
             self._next_sweep = self._next_sweep or asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep)
 
