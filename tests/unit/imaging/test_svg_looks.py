@@ -209,8 +209,11 @@ DOUBLING = "".join(f"--v{n + 1}:var(--v{n}) var(--v{n});" for n in range(40))
             f"<style>.a{{transform-box:fill-box;transform:scale(2)}}</style>{RECT}", "transform-box", id="origin"
         ),
         pytest.param(
-            f"<style>a {'g ' * 20}{{fill:red}}</style>{'<g>' * 50}{'</g>' * 50}", "too complex", id="backtracking"
+            f"<style>a {'g ' * 6}{{fill:red}}</style>{'<g>' * 50}{'</g>' * 50}", "too complex", id="backtracking"
         ),
+        pytest.param(f"<style>{'g ' * 15}{{fill:red}}</style>", "too complex", id="descendants"),
+        pytest.param(f"<style>:is(g{'~g' * 15}){{fill:red}}</style>", "too complex", id="siblings"),
+        pytest.param(f"<style>{':has(' * 15}g{')' * 15}{{fill:red}}</style>", "too complex", id="has"),
         pytest.param(f"<style>{'*{fill:red}' * 100}</style>{'<g/>' * 1000}", "too complex", id="rules times elements"),
         pytest.param(f'<g style="--v0:x;{DOUBLING}"/>', "too complex", id="growth"),
         pytest.param(
@@ -226,6 +229,11 @@ def test_a_refusal_names_its_reason(body, words, drawn, monkeypatch):
         drawn(body)
 
     assert refused.value.failure_code is FailureCode.LIMIT_EXCEEDED
+
+
+@pytest.mark.parametrize("selector", ["g > " * 40 + "g", "g g, " * 40 + "g", "g " * 10, "// " + "words " * 40])
+def test_a_long_selector_that_costs_little_is_not_refused(selector, drawn):
+    assert drawn(f"<style>{selector}{{fill:red}}</style>{RECT}") == drawn(RECT)
 
 
 NAMES = (

@@ -13,6 +13,7 @@ from worker.imaging.svg.css import Declaration, Token, Unsupported, Work, declar
 from worker.imaging.svg.css_conditions import Viewport, holds, media_applies
 from worker.imaging.svg.css_values import COLOURS, for_resvg
 from worker.imaging.svg.document import HTML
+from worker.imaging.svg.selector_cost import spend_on_searches
 
 Declared = dict[str, list[str]]
 """The values of each property.
@@ -155,8 +156,11 @@ class Rules:
         As in a browser, one invalid selector voids its rule.
         """
         self._work.spend((selectors.count(",") + 1) * _STEPS_A_SELECTOR)
+        tokens = tokens_of(selectors, self._work)
         try:
-            compiled = cssselect2.compile_selector_list(tokens_of(selectors, self._work))
+            parsed = list(cssselect2.parser.parse(tokens))
+            spend_on_searches(tokens, self._work)
+            compiled = [cssselect2.compiler.CompiledSelector(each) for each in parsed]
         except (
             cssselect2.SelectorError,
             NotImplementedError,
