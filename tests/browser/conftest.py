@@ -120,6 +120,8 @@ def page(browser: Browser) -> Iterator[Page]:
             errors.append(message.text)
 
     context = browser.new_context(viewport=WINDOW, permissions=["clipboard-read", "clipboard-write"])
+    # On a busy machine, a click on a page that is still being drawn can take 15 seconds.
+    context.set_default_timeout(120_000)
     context.on("console", note)
     context.on("weberror", lambda error: errors.append(str(error.error)))
     page = context.new_page()

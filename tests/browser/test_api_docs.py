@@ -29,7 +29,6 @@ def enter_list(operation, name, items):
 
 
 def test_the_docs_begin_with_an_upload_whose_examples_and_lists_work(page, stack):
-    page.set_default_timeout(120_000)  # drawing an operation takes Swagger UI two seconds of CPU
     page.set_extra_http_headers(stack.as_user())
     page.goto(f"{stack.url}/docs")
     page.evaluate(STOP_ANIMATIONS)

@@ -18,7 +18,6 @@ def execute(page, operation_id, **parameters):
 
 def test_the_examples_give_a_lasting_link_a_ticket_and_the_usual_quota(page, stack):
     image = stored(stack, "cat.jpg")
-    page.set_default_timeout(120_000)
     page.set_extra_http_headers(stack.as_user("admin-user"))
     page.goto(f"{stack.url}/docs")
     page.evaluate(STOP_ANIMATIONS)

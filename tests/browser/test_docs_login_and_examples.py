@@ -7,7 +7,6 @@ from tests.browser.other_views import STOP_ANIMATIONS
 
 
 def open_docs(page, url):
-    page.set_default_timeout(120_000)
     page.goto(f"{url}/docs")
     page.evaluate(STOP_ANIMATIONS)
 
