@@ -43,6 +43,8 @@ from tests.support.polling import eventually
 from tests.support.reports import a_report
 
 NO_REDIS = "redis://127.0.0.1:1"
+# While this key exists, gateways believe that a worker reads calls from Redis.
+SERVED = "image:calls:served"
 MADE_AT = datetime(2026, 1, 2, tzinfo=UTC)
 everywhere = pytest.mark.parametrize("stack", ["memory", "redis", "table"], indirect=True)
 between_processes = pytest.mark.parametrize("stack", ["redis", "table"], indirect=True)
@@ -126,6 +128,8 @@ async def stack(request, valkey, migrated, tmp_path):
     )
     admin.execute_command("ACL", "SETUSER", rules[1], "reset", *rules[2:])
     admin.flushall()
+    # Otherwise calls move to the table, in any order, if a test takes half a second to start its worker.
+    admin.set(SERVED, 1, ex=600)
     postgres = await migrated("postgres")
     await execute(postgres, "DELETE FROM render_calls")
     shared = MemoryRenderCalls() if kind == "memory" else None
@@ -341,7 +345,7 @@ async def test_a_reply_counts_although_its_lease_has_ended(stack, monkeypatch, w
             await worker.until_called()
             worker.stop.set()  # it takes no other call
             await execute(stack.postgres, "UPDATE render_calls SET leased_until = now() WHERE leased_until IS NOT NULL")
-            for key in [*stack.admin.scan_iter("*:lease"), "image:calls:served"]:
+            for key in [*stack.admin.scan_iter("*:lease"), SERVED]:
                 stack.admin.delete(key)
             await until_overdue(lines, count)
     started[0].go.set()
@@ -422,6 +426,7 @@ async def test_a_call_outlives_redis_and_later_ones_return_to_it(stack, monkeypa
 
 @pytest.mark.parametrize("without_redis", ["gateway", "worker"])
 async def test_one_side_without_redis_warns_once(stack, without_redis):
+    stack.admin.delete(SERVED)
     stack.start_worker(*[NO_REDIS] * (without_redis == "worker"))
     gateway = stack.open_calls(*[NO_REDIS] * (without_redis == "gateway"))
     with capture_logs() as lines:
