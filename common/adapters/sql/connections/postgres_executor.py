@@ -1,8 +1,8 @@
 """Executes calls on PostgreSQL's pool, and repeats on a new connection those that are safe to repeat.
 
 A connection is bad if it breaks, refuses a write as read-only, or is silent for a third of the time limit. A call that
-the server works on isn't silent. A fault has probably hit all connections, so the others are dropped too. A write of
-unknown outcome is never repeated.
+the server works on isn't silent. A fault has probably hit all connections, so the others are dropped too. After
+silence, those whose calls end well stay. A write of unknown outcome is never repeated.
 """
 
 import asyncio
