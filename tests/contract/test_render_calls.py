@@ -21,7 +21,7 @@ from common.adapters.redis import RedisClient
 from common.adapters.redis.render_queue import RedisCallQueue
 from common.adapters.render_calls import gateway_side, worker_side
 from common.adapters.render_calls.gateway_side import RemoteRenderCalls
-from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, MAX_FILE_BYTES
+from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, MAX_FILE_BYTES, NoReply
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.render_queue import SqlCallQueue
 from common.config.settings import load
@@ -394,6 +394,20 @@ async def test_replies_that_nobody_collects_have_a_limit(valkey, stack):
         await queue.close()
         await client.connection_pool.disconnect()
     assert stored == [True] * 4 + [False]
+
+
+async def test_a_call_that_moves_to_the_table_is_not_left_in_redis_for_a_late_worker(valkey, stack):
+    stack.admin.delete(SERVED)
+    async with RedisClient(valkey[0], 5) as client:
+        queue = RedisCallQueue(client)
+        await queue.add(call_id := uuid4(), "ann", b"request", 60)
+        with pytest.raises(Unavailable) as refusal:
+            while await queue.collect(call_id) is NoReply.WAITING:
+                pass
+        taken = await queue.take([])
+        await queue.close()
+        await client.connection_pool.disconnect()
+    assert (refusal.value.reason, taken) == ("no worker reads calls from Redis", None)
 
 
 @pytest.mark.parametrize(

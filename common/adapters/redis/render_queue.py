@@ -111,8 +111,12 @@ elseif operation == 'collect' then
     end
     if call.taken then return {{exists(id .. ':lease') and 'waiting' or 'worker died'}} end
     publish('call')
-    local state = (call.tried_by or '') == '' and 'waiting' or 'passed on'
-    return {{(ARGV[3] == '0' or exists('served')) and state or 'no worker reads calls from Redis'}}
+    if ARGV[3] == '1' and not exists('served') then
+        -- The gateway sends it through the table now, so a worker that took it here would render for nobody.
+        pcall(remove)
+        return {{'no worker reads calls from Redis'}}
+    end
+    return {{(call.tried_by or '') == '' and 'waiting' or 'passed on'}}
 elseif operation == 'remove' then
     if call then remove() end
 elseif operation == 'count' then
