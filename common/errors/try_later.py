@@ -96,10 +96,10 @@ class ResultLost(Unavailable):
 
 
 class RemakePending(TryLater):
-    """A remake that has to wait for another job of its image."""
+    """A change of steps that has to wait for another job of its image."""
 
     def __init__(self) -> None:
-        detail = "Another name of this picture is getting new steps; try again in a few seconds."
+        detail = "This picture is getting new steps for an earlier request; try again in a few seconds."
         super().__init__("workers", "It waits for another rendition of the image.", detail)
 
 

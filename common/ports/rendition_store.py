@@ -42,7 +42,7 @@ class RenditionStore(Protocol):
         name and `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone,
         or is trashed and `even_in_trash` is False.
         Raises TooManyRenditions if the upload would have more than `max_renditions`, and QuotaExceeded as
-        `ImageStore.add` does, also for a retry.
+        `ImageStore.add` does, also for a retry. Raises RemakePending as `give_name` does.
         """
 
     async def retry_renditions(

@@ -204,7 +204,8 @@ async def add_rendition(
     failed, and is asked for by name, it is tried again.
     On a full image, the oldest picture that only links use gives way.
     It holds the `slot` while it writes, but not while it waits for the broker.
-    Raises ImageNotFound if the upload is gone or trashed, TooManyRenditions, QuotaExceeded, and Unavailable.
+    Raises ImageNotFound if the upload is gone or trashed, TooManyRenditions, QuotaExceeded, RemakePending, and
+    Unavailable.
     Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already.
     """
     processing = requested.rendition.processing

@@ -27,8 +27,8 @@ def shelf(images, tmp_path):
     return Shelf(tmp_path, images)
 
 
-async def put(shelf, image, name):
-    return await put_rendition(shelf.ports, image, name, HIDING, Priority.NORMAL, RENDITIONS)
+async def put(shelf, image, name, steps=HIDING):
+    return await put_rendition(shelf.ports, image, name, steps, Priority.NORMAL, RENDITIONS)
 
 
 async def test_an_unfinished_upload_never_gets_its_uncovered_picture(shelf):
@@ -86,6 +86,43 @@ async def test_nothing_changes_while_the_content_is_remade_for_another_name(shel
         await put(shelf, image, A)
 
     assert await shelf.steps(image) == {A: A, B: B, "alias": A}
+
+
+@pytest.mark.parametrize("later", [C, "redact:5x5+9+9"])
+@pytest.mark.parametrize("is_remake", [False, True])
+async def test_a_later_request_does_not_cancel_the_covering(shelf, is_remake, later):
+    image = await shelf.stored()
+    await (shelf.remake(image, A, HIDING.canonical) if is_remake else put(shelf, image, A))
+
+    with pytest.raises(RemakePending):
+        await put(shelf, image, A, parse(later))
+
+    await shelf.drain()
+    assert (await shelf.images.get(image.id)).processing == HIDING.canonical
+    assert await shelf.steps(image) == {A: HIDING.canonical, B: B}
+
+
+async def test_a_later_request_that_hides_as_much_takes_the_place_of_the_covering(shelf):
+    image = await shelf.stored()
+    more = parse(f"{HIDING.canonical}|redact:5x5+9+9")
+    await put(shelf, image, A)
+
+    await put(shelf, image, A, more)
+
+    await shelf.drain()
+    assert (await shelf.images.get(image.id)).processing == more.canonical
+
+
+async def test_a_later_request_cancels_a_remake_that_hides_no_more_than_the_content(shelf):
+    image = await shelf.stored(HIDING.canonical)
+    name = next(iter(image.named()))
+    await shelf.remake(image, name, f"{HIDING.canonical}|flip")
+
+    await put(shelf, image, name, parse(C))
+
+    await shelf.drain()
+    assert (await shelf.images.get(image.id)).processing == HIDING.canonical
+    assert await shelf.steps(image) == {name: C, B: B}
 
 
 async def test_the_command_covers_a_content_that_its_name_has_left_behind(shelf):

@@ -21,8 +21,9 @@ from common.domain.images.deletion import Deletion
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Image, Priority, Upload
 from common.domain.images.rendition import AskedBy, Rendition, Result
 from common.domain.jobs.job import Check, Job, JobState, new_job
-from common.domain.visibility.hiding import first_processings_of
-from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
+from common.domain.visibility.hiding import EVERYTHING, Binding, first_processings_of
+from common.domain.visibility.uncovering import dropped_step
+from common.errors import NoSuchRendition, RemakePending, RenditionOfUpload, ResultNotReady, TooManyRenditions
 
 
 class ImageEdit:
@@ -244,10 +245,15 @@ def check_room(count: int, max_renditions: int) -> None:
 
 
 def give_name(edit: ImageEdit, name: str, rendition: Rendition, max_renditions: int) -> None:
-    """Points the name at the rendition at once, as a PUT without a remake does. The name's former picture stays."""
+    """Points the name at the rendition at once, as a PUT without a remake does. The name's former picture stays.
+
+    Raises TooManyRenditions and RemakePending.
+    """
     if name not in edit.names:
         check_room(len(edit.names), max_renditions)
     steps_for_content = rendition.processing if edit.is_content(name) else None
+    if steps_for_content:
+        _check_cancels_no_covering(edit, name, steps_for_content)
     cancel_remake_of(edit, name, unless=steps_for_content)
     if rendition.asked_by is AskedBy.LINK:  # the image lists the rendition from now on
         edit.put(replace(edit.renditions[rendition.id], asked_by=AskedBy.NAME, version=rendition.version))
@@ -256,6 +262,17 @@ def give_name(edit: ImageEdit, name: str, rendition: Rendition, max_renditions: 
         changed_at = edit.upload.changed_at
         edit.set_name(name, rendition.processing)
         edit.upload = replace(edit.upload, changed_at=changed_at)
+
+
+def _check_cancels_no_covering(edit: ImageEdit, name: str, steps: str) -> None:
+    """Raises RemakePending if the content is about to hide something that it shows now, and that the steps show too."""
+    size = edit.upload.width, edit.upload.height
+    for rendition in edit.renditions.values():
+        remake = rendition.remake
+        if remake is None or remake.name != name or not rendition.awaits_new_steps:
+            continue
+        if dropped_step(Binding(remake.processing, EVERYTHING), [steps, edit.first.processing], size):
+            raise RemakePending
 
 
 def _reserve_old_picture(edit: ImageEdit, rendition: Rendition) -> None:
