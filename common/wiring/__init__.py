@@ -47,6 +47,9 @@ __all__ = [
     "sql_stores",
 ]
 
+# The service works without Redis, so a request doesn't wait long for it.
+REDIS_SECONDS = 1.0
+
 
 @asynccontextmanager
 async def open_ports(
@@ -145,9 +148,9 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
     stack.push_async_callback(database.close)
     queue = open_broker(settings)
     stack.push_async_callback(queue.close)
-    redis = RedisClient(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
+    redis = RedisClient(settings.redis_url.get_secret_value(), min(limit, REDIS_SECONDS), ca_file)
     stack.push_async_callback(redis.aclose, close_connection_pool=True)
-    redis_for_files = RedisClient(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
+    redis_for_files = RedisClient(settings.redis_url.get_secret_value(), min(limit, REDIS_SECONDS), ca_file)
     stack.push_async_callback(redis_for_files.aclose, close_connection_pool=True)
     if shares_keys or for_worker:
         # A gateway or a worker is starting.

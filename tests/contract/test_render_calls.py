@@ -479,10 +479,11 @@ async def test_a_released_call_and_later_ones_go_to_another_worker(stack):
     health = SimpleNamespace(defers_to_peers=False, should_release=should_release)
     handle = AsyncMock(side_effect=Unavailable("object store", "no route"))
     serving = asyncio.create_task(stack.open_calls().serve(handle, 1, stop, health))
+    healthy_calls = stack.open_calls()  # this blocks the event loop, which must not use up the lease
     with capture_logs() as lines:
         first = asyncio.create_task(stack.picture_of(request_for("a")))
         await asyncio.wait_for(has_failed.wait(), 20)
-        healthy = stack.start_worker()
+        healthy = Worker(healthy_calls, stack.blobs)
         assert [await first, await stack.picture_of(request_for("b"))] == [b"pixels"] * 2
     assert handle.call_count == 1
     assert not [line for line in lines if "was lost" in line["event"]]

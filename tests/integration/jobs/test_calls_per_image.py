@@ -122,7 +122,8 @@ class System:
 
 
 @pytest.fixture(autouse=True)
-def _pauses_cost_the_pool_nothing(monkeypatch):
+def _pauses_cost_the_pools_nothing(monkeypatch):
+    monkeypatch.setattr("common.wiring.REDIS_SECONDS", 3600)
     monkeypatch.setattr("common.adapters.sql.connections.postgres_executor.PING_AFTER_SECONDS", 3600)
     monkeypatch.setattr("common.adapters.sql.connections.postgres_pool.SWEEP_SECONDS", 3600)
 
