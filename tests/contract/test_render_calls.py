@@ -401,9 +401,12 @@ async def test_a_call_that_moves_to_the_table_is_not_left_in_redis_for_a_late_wo
     async with RedisClient(valkey[0], 5) as client:
         queue = RedisCallQueue(client)
         await queue.add(call_id := uuid4(), "ann", b"request", 60)
+
+        async def has_ended():
+            return await queue.collect(call_id) is not NoReply.WAITING
+
         with pytest.raises(Unavailable) as refusal:
-            while await queue.collect(call_id) is NoReply.WAITING:
-                pass
+            await eventually(has_ended, "the gateway to give up on Redis")
         taken = await queue.take([])
         await queue.close()
         await client.connection_pool.disconnect()
