@@ -265,7 +265,10 @@ def give_name(edit: ImageEdit, name: str, rendition: Rendition, max_renditions: 
 
 
 def _check_cancels_no_covering(edit: ImageEdit, name: str, steps: str) -> None:
-    """Raises RemakePending if the content is about to hide something that it shows now, and that the steps show too."""
+    """Checks that the first name's new steps don't cancel a remake that covers the content.
+
+    Raises RemakePending if that remake hides something that both the content and the new steps show.
+    """
     size = edit.upload.width, edit.upload.height
     for rendition in edit.renditions.values():
         remake = rendition.remake
