@@ -18,10 +18,8 @@ from tests.support.commands import run_command
 from tests.support.databases import execute
 from tests.support.forked import ForkedStack
 from tests.support.polling import wait_until
-from tests.support.released import LAST_RELEASE, LAST_RELEASE_OF_1
 from tests.support.released.archives import restored, unpack
 from tests.support.released.record import ENVIRONMENT, PHOTO, RECORDS, library_of, response_of
-from tests.support.repeats import repeats
 
 # These releases stored a source's pictures with the quality 85, which was their default.
 WITH_QUALITY_85 = {"501dec95", "6786d11c"}
@@ -30,13 +28,8 @@ MADE_AGAIN = {
     "5206dc02": {"/s/photos/pets/cat.jpg?w=40": (40, 23)},
     "998a3b2e": {"/s/photos/pets/cat.jpg?w=40": (40, 23), "/s/photos/pets/cat.jpg?w=20&fm=webp": (20, 11)},
 }
-WITH_EXPORT = ["8243ece6", *repeats("6aba5ca1", "dc1a941c", "3cfb9020", "56e013d7", "8840eb10"), "a963e365"]
-OLDEST_RELEASE = "0aa06b8"
-OPENED_IN_CI = (OLDEST_RELEASE, LAST_RELEASE_OF_1, LAST_RELEASE)
-ARCHIVES = [
-    pytest.param(path, marks=() if path.parent.name in OPENED_IN_CI else pytest.mark.release)
-    for path in sorted(RECORDS.glob("*/*.tar.xz"))
-]
+WITH_EXPORT = ["8243ece6", "6aba5ca1", "dc1a941c", "3cfb9020", "56e013d7", "8840eb10", "a963e365", "2093eca7"]
+ARCHIVES = sorted(RECORDS.glob("*/*.tar.xz"))
 
 
 def cut_to(today, released):

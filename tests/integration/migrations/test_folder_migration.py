@@ -4,12 +4,14 @@ import pytest
 
 from common.adapters.sql.connections.sqlite_files import revision_of
 from tests.support.commands import run_command
-from tests.support.released import LAST_RELEASE, LAST_RELEASE_OF_1
+from tests.support.released import LAST_RELEASE_OF_1
 from tests.support.released.archives import unpack
 from tests.support.released.record import RECORDS
 from tests.support.sockets import free_port
 
 pytestmark = pytest.mark.slow
+
+RELEASE_2_0 = "a963e365"
 
 
 @pytest.mark.parametrize(
@@ -18,7 +20,7 @@ pytestmark = pytest.mark.slow
         (LAST_RELEASE_OF_1, "standalone --once --port 0"),
         (LAST_RELEASE_OF_1, "keys add shop --data data"),
         (LAST_RELEASE_OF_1, "export exported"),
-        (LAST_RELEASE, "migrate"),
+        (RELEASE_2_0, "migrate"),
     ],
 )
 def test_a_command_migrates_only_with_a_copy(tmp_path, monkeypatch, release, words):

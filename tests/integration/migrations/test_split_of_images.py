@@ -24,7 +24,7 @@ from tests.support.released.archives import unpack
 
 RECORDS = Path(__file__).parents[2] / "data" / "released"
 # The tables of these releases are split already.
-SPLIT = {"a963e365"}
+SPLIT = {"a963e365", "2093eca7"}
 RELEASES = sorted(path for path in RECORDS.iterdir() if path.is_dir() and path.name not in SPLIT)
 THEN = datetime(2026, 1, 2, 3, 4, 5, 999_999, tzinfo=UTC)
 LATER = THEN + timedelta(minutes=5)

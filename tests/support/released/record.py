@@ -24,6 +24,7 @@ from minio import Minio
 
 from common.config.settings import load
 from tests.e2e.conftest import own_services
+from tests.support.credited_files import saved, xmp
 from tests.support.pictures import photo_jpeg
 from tests.support.programs import service_program
 from tests.support.released.own_pillow import pillow_of
@@ -39,6 +40,7 @@ LOGO = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="20"><rect wi
 SOURCES = "sources: {photos: {origin: ./origin, public: true}}\n"
 SLOW_STEPS = "resize:3000|blur:5|resize:30"
 QUOTA_BYTES = 5 * 2**30
+FAR_FUTURE = "2999-01-01T00:00:00Z"
 
 
 def object_store(settings):
@@ -177,6 +179,40 @@ def use_svg_and_trash(stack, user):
     return [*links, image, f"{image}/content", f"{image}/original"]
 
 
+def use_windows_and_takedowns(stack, user):
+    """Returns the paths of an embargoed, a licensed, a redacted and a taken-down image, and of their links.
+
+    The image that was taken down is deleted, because the trash empties itself as time passes.
+    """
+    embargoed = upload_to_key(stack, user, "press/embargoed.jpg", 128, public_from=FAR_FUTURE)
+    licensed = upload_to_key(stack, user, "press/licensed.jpg", 136, public_until=FAR_FUTURE)
+    redacted = stack.upload(user, photo_jpeg(144, 64), processing="redact:20x20+4+4|resize:32").json()["id"]
+    taken_down = upload_to_key(stack, user, "press/wrong.jpg", 152)
+    images = [stack.final(user, each) for each in (embargoed, licensed, redacted, taken_down)]
+
+    path = f"/api/v1/images/{taken_down}"
+    stack.http.post(f"{path}/takedown", headers=user, json={"reason": "Keine Rechte"}).raise_for_status()
+    stack.http.delete(path, headers=user).raise_for_status()
+    return [
+        *(urlsplit(image["result"]["url"]).path for image in images),
+        *(f"/api/v1/images/{image['id']}" for image in images),
+        "/api/v1/images?public=false",
+        "/api/v1/hidden-files",
+    ]
+
+
+def use_captions_and_focus(stack, user):
+    """Returns the paths that show a file's caption, and a crop that follows its focus."""
+    file = saved("JPEG", xmp=xmp("<d:description>Grüße vom Hafen</d:description>"))
+    sent = stack.upload(user, file, processing="resize:32").json()["id"]
+    assert stack.final(user, sent)["embedded"] == {"caption": "Grüße vom Hafen"}
+    image = f"/api/v1/images/{sent}"
+    stack.http.patch(image, headers=user, json={"focus": [0.2, 0.4]}).raise_for_status()
+    square = {"processing": "resize:8x8:fill:focus"}
+    stack.http.put(f"{image}/renditions/square", headers=user | {"Prefer": "wait=30"}, json=square).raise_for_status()
+    return [image, "/api/v1/images?q=hafen"]
+
+
 def remake(stack, headers, image_id, steps):
     path = f"/api/v1/images/{image_id}/renditions/default"
     return stack.http.put(path, headers=headers, json={"processing": steps, "remake": True}).raise_for_status().json()
@@ -219,6 +255,8 @@ def use(stack, offer):
     paths += use_source(stack) if "route GET /s/" in offer else []
     paths += use_folders_and_replacements(stack, user) if "/folders" in offer else []
     paths += use_svg_and_trash(stack, user) if "trashed" in offer else []
+    paths += use_windows_and_takedowns(stack, user) if "/takedown" in offer else []
+    paths += use_captions_and_focus(stack, user) if "read-embedded" in offer else []
     replacement = {"key": "drafts/next.jpg", "replace": "true"} if "/folders" in offer else {}
     paths += [f"/api/v1/images/{each}{part}" for each in ids for part in ("", "/status", "/content", "/original")]
     remade = use_remake(stack, user) if "renditions remake" in offer else None

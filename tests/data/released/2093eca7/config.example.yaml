@@ -59,7 +59,13 @@
 ## addresses and networks of your proxies, whose X-Forwarded-For the gateway believes; the word private means all private networks; default: none
 # gateway_proxies:
 
-## keep /metrics and /health/ready from the public, as `serve` always does. Both are refused to requests that a proxy forwards, and /metrics also to requests for the host of a public PUBLIC_URL
+## address that the gateway's metrics port listens on
+# metrics_host: 127.0.0.1
+
+## port on which the gateway serves only /metrics, without a token. With a public PUBLIC_URL, /metrics on GATEWAY_PORT needs an admin's key; default: 3090 with a public PUBLIC_URL, and otherwise none
+# metrics_port:
+
+## refuse /health/ready to requests that a proxy forwards, as `serve` always does. Without a public PUBLIC_URL, this also covers /metrics
 # hide_metrics: false
 
 ## web origins whose pages may call the API; * allows all
@@ -205,7 +211,7 @@
 ## imgproxy's URLs give WebP to browsers that accept it, even if they ask for JPEG, PNG or GIF
 # imgproxy_enforce_webp: false
 
-## imgproxy's URLs have presets in place of options, as in /thumb:sharp/
+## imgproxy's URLs have presets in place of options, as in /thumb:sharp/; unsigned URLs of every dialect must name a preset
 # imgproxy_only_presets: false
 
 ## seconds for which caches keep the pictures of imgproxy's URLs; default: the source's max_age
