@@ -413,7 +413,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-tg7kkbmcg9
-        image: image-processor-api:2.1.0
+        image: image-processor-api:2.2.0
         lifecycle:
           preStop:
             exec:
@@ -536,7 +536,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-tg7kkbmcg9
-        image: image-processor-worker:2.1.0
+        image: image-processor-worker:2.2.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -1168,7 +1168,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-2-1-0
+  name: migrate-2-2-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20
@@ -1185,7 +1185,7 @@ spec:
         env:
         - name: POSTGRES_URL_FILE
           value: /run/secrets/image-processor-migrate/postgres_url
-        image: image-processor-api:2.1.0
+        image: image-processor-api:2.2.0
         name: migrate
         resources:
           limits:

@@ -60,7 +60,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: gateway }
       containers:
         - name: gateway
-          image: image-processor-api:2.1.0
+          image: image-processor-api:2.2.0
           args: [gateway]
           envFrom:
             - configMapRef: { name: settings }

@@ -9,7 +9,7 @@ automountServiceAccountToken: false
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: migrate-2-1-0
+  name: migrate-2-2-0
   labels: { app.kubernetes.io/name: migrate }
 spec:
   # The database may be away for a while: each attempt waits longer than the one before, at most 5 minutes.
@@ -31,7 +31,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: migrate
-          image: image-processor-api:2.1.0
+          image: image-processor-api:2.2.0
           args: [migrate]
           env:
             - { name: POSTGRES_URL_FILE, value: /run/secrets/image-processor-migrate/postgres_url }

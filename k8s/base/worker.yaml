@@ -49,7 +49,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: worker }
       containers:
         - name: worker
-          image: image-processor-worker:2.1.0
+          image: image-processor-worker:2.2.0
           args: [worker]
           envFrom:
             - configMapRef: { name: settings }

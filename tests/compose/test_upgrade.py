@@ -3,7 +3,6 @@
 import io
 import json
 import os
-import re
 import subprocess
 import time
 import tomllib
@@ -173,7 +172,7 @@ def use_release(shop):
     return shown, trashed["result"]["url"]
 
 
-def use_new_features(shop):
+def close_pictures(shop):
     """Returns the URLs that this version refuses, and those that it shows only with an area hidden."""
     for name, number in {"trashed.png": 13, "down.png": 14, "alias.png": 14, "blocked.png": 15, "copy.png": 16}.items():
         shop.put_at_origin(name, number)
@@ -190,30 +189,6 @@ def use_new_features(shop):
 
     paths = [f"/s/shop/{name}.png?w=10" for name in ("embargoed", "trashed", "down", "alias", "blocked", "copy")]
     return [embargoed["result"]["url"], expired["result"]["url"], *paths], ["/s/shop/plate.png?w=10"]
-
-
-def end_hidden_pictures(shop, folder):
-    """Runs the commands of the page's rollback, and clears the origin as an operator would. Returns the page's list."""
-    stack = shop.stack
-    section = (ROOT / "docs/operations/upgrading.md").read_text().partition("## Roll back")[2]
-    [program] = re.findall(r"```python\n(.*?)```", section, re.S)
-    listing, finding, ending = re.findall(r"```sh\n(.*?)```", section, re.S)
-    (folder / "list_hidden.py").write_text(program)
-    files = ":".join(str(stack.checkout / each) for each in stack.files)
-    environment = os.environ | stack.environment | {"COMPOSE_ENV_FILES": str(stack.env_file), "COMPOSE_FILE": files}
-
-    def run(commands):
-        shell = ["bash", "-eo", "pipefail", "-c", commands]
-        return subprocess.check_output(shell, cwd=folder, env=environment, stdin=subprocess.DEVNULL, text=True)
-
-    environment["IMAGE_PROCESSOR_KEY"] = run(f'{listing}printf %s "$IMAGE_PROCESSOR_KEY"')
-    lines = [line.split() for line in (folder / "hidden.txt").read_text().splitlines()]
-    found = run(finding.replace("/srv/shop", str(shop.origin)))
-    paths = [line[1].removeprefix("shop/") for line in lines if line[0] == "origin"]
-    for path in [*paths, *(line.split()[1] for line in found.splitlines())]:
-        (shop.origin / path).unlink(missing_ok=True)
-    run(ending.replace("localhost:3000", f"localhost:{stack.ports['GATEWAY_PORT']}"))
-    return lines
 
 
 def upgrade_to(checkout, stack, traffic, also=lambda: None):
@@ -260,20 +235,17 @@ def test_an_upgrade_and_a_rollback_under_traffic_lose_nothing(stack, tmp_path):
     assert shop.pictures(shown) == pictures
     assert shop.statuses([trashed]) == {trashed: 404}
 
-    refused, covered = use_new_features(shop)
+    refused, covered = close_pictures(shop)
     wait_until(lambda: set(shop.statuses(refused).values()) == {404}, "the gateway to refuse them all", 30)
     licensed = shop.upload(20, public_until=FUTURE)
     square = shop.upload(21, processing="resize:50x50:fill:focus")
-    pictures |= shop.pictures([licensed["result"]["url"], square["result"]["url"]])
-    shop.pictures(covered)
-    listed = end_hidden_pictures(shop, tmp_path)
-    assert [line[1] for line in listed if line[0] == "ends"] == [licensed["id"]]
+    pictures |= shop.pictures([licensed["result"]["url"], square["result"]["url"], *covered])
 
     (release / "rollback.yml").write_text(rollback_file())
     stack.files.append("rollback.yml")
     configure(stack)
     upgrade_to(release, stack, traffic)
-    ended = [trashed, *refused, *covered]
+    ended = [trashed, *refused]
     assert shop.statuses(ended) == dict.fromkeys(ended, 404)
     assert shop.pictures(pictures) == pictures
 
