@@ -1,10 +1,9 @@
 """Makes pamqp, the decoder under aio-pika, accept any properties of a message.
 
 Its decoder fails on text that isn't UTF-8 and on times after the year 9999 (such as milliseconds since 1970, which
-other clients send), and then closes the whole connection. The broker would deliver the same message again and again,
-and no worker would get past it. So one message from any user that may publish would stop a whole priority. The error
-is raised while the frame is read, before aio-pika hands over a message that could be rejected, and pamqp has no option
-for it. tests/integration/adapters/test_unreadable_messages.py sends such messages.
+other clients send). aiormq then rejects the message and closes its channel, so all other jobs of that worker are
+delivered again, and a dead letter is lost when somebody looks at it. Neither library has an option for this.
+tests/integration/adapters/test_unreadable_messages.py sends such messages.
 """
 
 import struct
@@ -36,7 +35,7 @@ def _table(value: bytes) -> tuple[int, dict[str, Any]]:
     at = _LENGTH.size
     end = at + _LENGTH.unpack_from(value)[0]
     entries: dict[str, Any] = {}
-    with suppress(ValueError, LookupError, RecursionError):
+    with suppress(ValueError, LookupError):
         while at < end:
             name, at = value[at + 1 : at + 1 + value[at]], at + 1 + value[at]
             used, entries[name.decode(errors="replace")] = decode.embedded_value(value[at:end])
@@ -55,4 +54,4 @@ def accept_any_properties() -> None:
         "table": _table,
     }
     decode.METHODS.update(of_properties)
-    decode.TABLE_MAPPING.update({b"T": _time, b"F": _table})
+    decode.TABLE_MAPPING[b"T"] = _time
