@@ -8,8 +8,8 @@ from uuid import UUID
 def uuid7() -> UUID:
     """Returns a new id that sorts by time, to a quarter of a microsecond, and has 62 random bits.
 
-    Source: RFC 9562, sections 5.7 and 6.2 (method 3). The package uuid6 adds a millisecond for each id instead, so a
-    flood of requests would move everybody's ids into the future.
+    Source: RFC 9562, sections 5.7 and 6.2 (method 3). Python's `uuid.uuid7` won't do. Within a millisecond, it orders
+    only the ids of one process. And it never goes back, so once a wrong clock is corrected, its ids stay in the future.
     """
     milliseconds, nanoseconds = divmod(time.time_ns(), 1_000_000)
     fraction = nanoseconds * 4096 // 1_000_000
