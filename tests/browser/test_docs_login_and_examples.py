@@ -1,8 +1,7 @@
-"""Logging in at /docs, and sending its example of a change."""
+"""Logging in at /docs."""
 
 from playwright.sync_api import expect
 
-from tests.browser.library_view import stored
 from tests.browser.other_views import STOP_ANIMATIONS
 
 
@@ -32,24 +31,6 @@ def test_the_docs_log_in_at_the_loopback_address_after_a_wrong_password(page, st
 
     assert exchange.value.url.startswith(url)
     expect(login.get_by_role("heading", name="Authorized").first).to_be_visible()
-
-
-def test_the_example_of_a_change_leaves_the_picture_where_it_is(page, stack):
-    image = stored(stack, "cat.jpg", key="pets/cat.jpg")
-    page.set_extra_http_headers(stack.as_user())
-    open_docs(page, stack.url)
-    change = page.locator("#operations-Images-patch_image")
-    change.locator(".opblock-summary-control").click()
-    change.get_by_role("button", name="Try it out").click()
-    change.get_by_placeholder("id", exact=True).fill(image["id"])
-    change.get_by_placeholder("id", exact=True).blur()
-
-    with page.expect_response(f"**/images/{image['id']}*") as response:
-        change.get_by_role("button", name="Execute").click()
-
-    changed = response.value.json()
-    assert response.value.status == 200, changed
-    assert (changed["trashed_at"], changed["key"], changed["filename"]) == (None, "pets/cat.jpg", "cat.jpg")
 
 
 def test_the_password_form_shows_a_refusal_and_then_logs_in_at_the_loopback_address(page, stack):

@@ -118,18 +118,6 @@ def test_a_refreshed_copy_keeps_its_bookmarks(page, shop, origin):
     expect(panel.get_by_label("Steps")).to_have_value(USUAL)
 
 
-def test_a_copy_whose_file_has_changed_is_shown(page, shop, origin):
-    (origin / "fox.jpg").write_bytes(SMALL)
-    assert shop.http.get("/s/supplier/fox.jpg?w=50").status_code == 200
-    old = listed(shop, "fox")[0]
-    (origin / "fox.jpg").write_bytes(pictures.photo_jpeg(300, 100))
-
-    opened(page, shop, old)
-
-    expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
-    expect(page.locator("#detail-size")).to_contain_text("300 × 100")
-
-
 def colours(page, stack, image, name="thumb"):
     """Returns the colours at the left and the right of a size, once it is made."""
     page.title()

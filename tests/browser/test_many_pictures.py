@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from tests.browser.actions import row, visit
 from tests.browser.interception import intercept
 from tests.browser.library_view import keys_below, retag, stored, type_folder
+from tests.browser.undo_actions import in_trash
 
 COUNT = 12
 MOVES_AT_ONCE = 6
@@ -178,7 +179,9 @@ def test_undo_reads_only_the_pictures_that_have_changed_since_their_move(page, s
     undo(page)
 
     expect(report).to_contain_text("2 of 4 moved back")
-    expect(report).to_contain_text("It was moved or replaced meanwhile.")
-    expect(report).to_contain_text("It is in the trash.")
+    reasons = report.get_by_role("listitem")
+    expect(reasons.filter(has_text="2.jpg")).to_contain_text("It was moved or replaced meanwhile.")
+    expect(reasons.filter(has_text="3.jpg")).to_contain_text("It is in the trash.")
+    assert in_trash(stack) == ["elsewhere/3.jpg"]
     assert keys_below(stack, "many/") == ["0.jpg", "1.jpg"]
     assert methods == ["PATCH"]

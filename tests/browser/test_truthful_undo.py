@@ -99,8 +99,11 @@ def test_a_move_stays_the_latest_step_until_it_is_undone(page, stack, folder, ag
 
     expect(report).to_contain_text("1 picture moved back")
     assert (keys_below(stack, "from/"), in_trash(stack)) == (["b.jpg", "c.jpg"], ["from/a.jpg"])
+    expect(page.locator(".row .name")).to_have_count(2)
     page.keyboard.press("Control+z")
     expect(page.locator("#undo")).to_contain_text("“a.jpg” is restored.")
+    page.keyboard.press("Control+z")
+    expect(page.locator("#said")).to_have_text("There is nothing to undo.")
 
 
 def test_a_step_that_can_never_be_undone_does_not_block_older_ones(page, stack, folder):

@@ -70,40 +70,6 @@ def test_undo_after_try_again_moves_all_back(page, stack, pictures):
     assert keys_below(stack, "from/") == ["a.jpg", "b.jpg", "c.jpg"]
 
 
-def test_undo_says_why_a_picture_does_not_move_back(page, stack, pictures):
-    visit(page, f"{stack.url}/?folder=from")
-    report = move(page, "a.jpg", "b.jpg", "c.jpg")
-    expect(report).to_contain_text("3 pictures moved to to")
-    change(stack, pictures["a"], trashed=True)
-    change(stack, pictures["b"], key="elsewhere/b.jpg")
-
-    report.get_by_role("button", name="Undo").click()
-
-    expect(report).to_contain_text("moved back")
-    assert in_trash(stack) == ["to/a.jpg"]
-    assert keys_below(stack, "from/") == ["c.jpg"]
-    expect(report.get_by_role("listitem").filter(has_text="a.jpg")).to_contain_text("It is in the trash")
-    expect(report.get_by_role("listitem").filter(has_text="b.jpg")).to_contain_text("moved or replaced")
-
-
-@pytest.mark.usefixtures("pictures")
-def test_the_keyboard_undoes_a_move_before_an_older_deletion(page, stack):
-    visit(page, f"{stack.url}/?folder=from")
-    delete(page, "a.jpg")
-    report = move(page, "b.jpg")
-    expect(report).to_contain_text("1 picture moved to to")
-
-    page.keyboard.press("Control+z")
-
-    expect(page.locator(".row .name")).to_have_count(2)
-    assert keys_below(stack, "from/") == ["b.jpg", "c.jpg"]
-    expect(report).to_contain_text("1 picture moved back")
-    page.keyboard.press("Control+z")
-    expect(page.locator("#undo")).to_contain_text("“a.jpg” is restored.")
-    page.keyboard.press("Control+z")
-    expect(page.locator("#said")).to_have_text("There is nothing to undo.")
-
-
 @pytest.mark.usefixtures("pictures")
 def test_the_keyboard_does_not_undo_past_a_deletion_for_good(page, stack):
     visit(page, f"{stack.url}/?folder=from")
