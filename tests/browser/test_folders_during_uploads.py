@@ -1,6 +1,4 @@
-"""Uploads and folders stay whole when users cancel, rename in between, or share a tab."""
-
-from contextlib import closing
+"""Uploads and folders stay whole when users cancel, or rename in between."""
 
 import pytest
 from playwright.sync_api import expect
@@ -8,8 +6,6 @@ from playwright.sync_api import expect
 from tests.browser.actions import PHOTO, UPLOADS, expect_done, file, row, send, visit
 from tests.browser.interception import intercept
 from tests.browser.library_view import choose, keys_below, stored, type_folder
-from tests.browser.other_views import enter, keys
-from tests.support.forked import ForkedServer
 
 
 def hold_first_upload(page, *files):
@@ -70,40 +66,6 @@ def test_files_wait_for_a_folder_that_is_being_renamed(page, stack):
     send(page, file("late.jpg"))
     expect_done(page, "late.jpg")
     assert keys_below(stack, "new/") == ["late.jpg", "there.jpg"]
-
-
-@pytest.fixture(scope="module")
-def server(tmp_path_factory):
-    with closing(ForkedServer(tmp_path_factory.mktemp("shared-tab"), {})) as stack:
-        stack.start()
-        yield stack
-
-
-@pytest.mark.parametrize("is_reloaded", [False, True])
-def test_the_next_person_in_a_tab_gets_no_folder_of_the_first(page, server, is_reloaded):
-    first, second = f"first-{is_reloaded}".lower(), f"second-{is_reloaded}".lower()
-    page.goto(server.url)
-    enter(page, keys(server, "add", first))
-    page.get_by_role("button", name="New folder").click()
-    page.get_by_role("dialog").get_by_role("textbox").fill("dismissals")
-    page.keyboard.press("Enter")
-    folders = page.get_by_role("navigation", name="Folders").get_by_role("link")
-    page.reload()
-    expect(folders).to_have_text(["All pictures", "dismissals"])
-    thumb = page.locator("#sizes [value=thumb]")
-    thumb.evaluate("(input) => input.click()")
-    expect(thumb).not_to_be_checked()
-    keys(server, "revoke", first)
-    expect(page.get_by_text("Your key has expired or was revoked")).to_be_visible()
-    if is_reloaded:
-        page.reload()
-
-    enter(page, keys(server, "add", second))
-
-    expect(page.locator("#user")).to_contain_text(second)
-    expect(folders).to_have_text(["All pictures"])
-    expect(thumb).to_be_checked()
-    assert "dismissals" not in page.evaluate("JSON.stringify([sessionStorage, location.href, document.title])")
 
 
 def test_a_phone_shows_the_trash_beside_many_folders(page, stack):

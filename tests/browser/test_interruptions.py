@@ -12,11 +12,13 @@ from playwright.sync_api import Page, Route, expect
 
 from tests.browser.actions import PHOTO, UPLOADS, expect_done, file, refuse_once, row, send, visit
 from tests.browser.interception import intercept
+from tests.browser.library_view import stored
 from tests.browser.services import embedded
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
 
 TOKENS = "**/protocol/openid-connect/token"
+ASK_MILLISECONDS = 3000
 
 
 @pytest.fixture
@@ -152,10 +154,12 @@ def test_without_a_stream_it_asks_and_events_of_images_that_are_gone_hold_up_not
         route.fulfill(json=found)
 
     intercept(page, "**/api/v1/events*", with_those_events_first)
+    page.clock.install()
     page.goto(stack.url)
     expect(page.get_by_text("Live updates don't get through")).to_be_visible()
 
-    stack.upload(stack.as_user(), PHOTO, "asked-for.jpg")
+    stored(stack, "asked-for.jpg")
+    page.clock.fast_forward(ASK_MILLISECONDS)
 
     expect_done(page, "asked-for.jpg")
     page.unroute_all(behavior="ignoreErrors")

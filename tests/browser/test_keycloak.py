@@ -25,7 +25,7 @@ ROOT = Path(__file__).parents[2]
 # The first test's time includes making a realm, which takes a busy Keycloak more than a minute.
 
 
-def set_up_keycloak(realm: KeycloakRealm, keycloak_url: str, gateway_url: str = "") -> None:
+def set_up_keycloak(realm: KeycloakRealm, keycloak_url: str, gateway_url: str) -> None:
     environment = {"KEYCLOAK_URL": keycloak_url, "KEYCLOAK_REALM": realm.name, "GATEWAY_PUBLIC_URL": gateway_url}
     ended = subprocess.run(
         [ROOT / "scripts/setup_keycloak.sh"], env=os.environ | environment, capture_output=True, text=True
@@ -35,9 +35,9 @@ def set_up_keycloak(realm: KeycloakRealm, keycloak_url: str, gateway_url: str = 
 
 @pytest.fixture(scope="module")
 def realm(keycloak_url: str) -> Iterator[KeycloakRealm]:
+    """`services_stack` makes it, once the gateway's address is known."""
     with httpx.Client(base_url=keycloak_url, timeout=120) as keycloak:
         realm = KeycloakRealm(keycloak, f"page-{uuid4().hex[:12]}")
-        set_up_keycloak(realm, keycloak_url)
         yield realm
         realm.admin("DELETE", "")
 

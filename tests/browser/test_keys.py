@@ -103,3 +103,30 @@ def test_a_reader_sees_pictures_and_no_control_that_would_fail(page, server, add
     expect(page.locator("#renditions")).to_contain_text("40 × 30")
     expect(page.get_by_title("Make again")).to_have_count(0)
     assert refused == []
+
+
+@pytest.mark.parametrize("is_reloaded", [False, True])
+def test_the_next_person_in_a_tab_gets_no_folder_of_the_first(page, server, add_key, is_reloaded):
+    first, second = f"first-{is_reloaded}".lower(), f"second-{is_reloaded}".lower()
+    page.goto(server.url)
+    enter(page, keys(server, "add", first))
+    page.get_by_role("button", name="New folder").click()
+    page.get_by_role("dialog").get_by_role("textbox").fill("dismissals")
+    page.keyboard.press("Enter")
+    folders = page.get_by_role("navigation", name="Folders").get_by_role("link")
+    page.reload()
+    expect(folders).to_have_text(["All pictures", "dismissals"])
+    thumb = page.locator("#sizes [value=thumb]")
+    thumb.evaluate("(input) => input.click()")
+    expect(thumb).not_to_be_checked()
+    keys(server, "revoke", first)
+    expect(page.get_by_text("Your key has expired or was revoked")).to_be_visible()
+    if is_reloaded:
+        page.reload()
+
+    enter(page, add_key(second))
+
+    expect(page.locator("#user")).to_contain_text(second)
+    expect(folders).to_have_text(["All pictures"])
+    expect(thumb).to_be_checked()
+    assert "dismissals" not in page.evaluate("JSON.stringify([sessionStorage, location.href, document.title])")

@@ -9,7 +9,6 @@ from tests.support.polling import wait_until
 from tests.support.stack import free_port
 
 
-@pytest.mark.release
 def test_a_visitors_photo_appears_stays_and_goes(page, tmp_path):
     port = free_port()
     service = f"http://localhost:{port}"

@@ -9,17 +9,24 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, row
 from tests.browser.interception import intercept
+from tests.browser.services import emptied
 from tests.support.forked import ForkedServer
 from tests.support.polling import wait_until
 
 MARKUP = "<img src=x>" + "long" * 20
+POLL_MILLISECONDS = 3000
+
+
+@pytest.fixture(scope="module")
+def shared_server(tmp_path_factory):
+    with closing(ForkedServer(tmp_path_factory.mktemp("workers"), {"MAX_RESULT_BYTES": "20000"})) as stack:
+        stack.start()
+        yield stack
 
 
 @pytest.fixture
-def server(tmp_path):
-    with closing(ForkedServer(tmp_path, {"MAX_RESULT_BYTES": "20000"})) as stack:
-        stack.start()
-        yield stack
+def server(shared_server):
+    return emptied(shared_server)
 
 
 def test_an_admins_key_shows_the_worker_and_retries_what_can_succeed(page, server):
@@ -82,6 +89,7 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
         page, "**/api/v1/retries", lambda route: route.fulfill(json=steps[route.request.post_data_json.get("cursor")])
     )
     page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
+    page.clock.install()
     page.goto(f"{stack.url}/?view=workers")
     expect(page.locator("#worker-list strong")).to_have_text([MARKUP] * 40)
     expect(page.locator(".unsandboxed:visible")).to_have_count(1)
@@ -92,9 +100,11 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     expect(page.locator("#said")).to_have_text("1,005 renditions queued again.")
 
     intercept(page, "**/api/v1/overview*", lambda route: route.abort())
+    page.clock.fast_forward(POLL_MILLISECONDS)
     expect(page.get_by_role("heading", name="Not updated since")).to_be_visible()
     overview["workers"] = overview["workers"][:0:-1]
     page.unroute("**/api/v1/overview*")
+    page.clock.fast_forward(POLL_MILLISECONDS)
 
     expect(page.get_by_role("heading", name="39 workers")).to_be_visible()
     expect(page.locator("#worker-list li").first).to_have_attribute("data-name", "1")
