@@ -1,7 +1,7 @@
-"""The services that chaos tests break, once for the session; and a system on them, which the tests of a file share."""
+"""The services that chaos tests break, and a system on them. The tests of a process share both."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -11,8 +11,8 @@ from tests.support.chaos.system import System, running_system
 from tests.support.programs import missing
 
 
-@pytest.fixture(scope="session")
-def servers() -> Iterator[Servers]:
+@contextmanager
+def required_servers() -> Iterator[Servers]:
     with ExitStack() as stack:
         try:
             running = stack.enter_context(running_servers())
@@ -21,7 +21,20 @@ def servers() -> Iterator[Servers]:
         yield running
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
+def servers() -> Iterator[Servers]:
+    with required_servers() as running:
+        yield running
+
+
+@pytest.fixture
+def own_servers() -> Iterator[Servers]:
+    """For a test that runs another system, because a system takes the whole cache and object store."""
+    with required_servers() as running:
+        yield running
+
+
+@pytest.fixture(scope="package")
 def shared_system(tmp_path_factory: pytest.TempPathFactory, servers: Servers, keycloak_url: str) -> Iterator[System]:
     with running_system(tmp_path_factory.mktemp("system"), servers, gateways=0, workers=0) as system:
         system.forks = True

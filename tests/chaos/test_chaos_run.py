@@ -6,7 +6,6 @@ It makes random faults under load, and audits every promise.
 import io
 from pathlib import Path
 
-import pytest
 from rich.console import Console
 
 from tests.support.chaos.origin import BRIEF_404, DAMAGED, DELETED, HALF_FILE, READABLE
@@ -18,13 +17,14 @@ from tests.support.chaos.servers import Servers
 SEED = 2921
 
 
-@pytest.mark.release
-def test_random_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keycloak_url: str, tmp_path: Path) -> None:
+def test_random_faults_and_nothing_is_lost_stuck_or_wrong(
+    own_servers: Servers, keycloak_url: str, tmp_path: Path
+) -> None:
     # A higher rate overloads two slow cores, and the accepted uploads then depend on the machine.
     options = Options(minutes=2, seed=SEED, rate=3, workers=2, ends_holds=True)
     output = io.StringIO()
 
-    report = chaos(options, servers, tmp_path, Console(file=output, width=180))
+    report = chaos(options, own_servers, tmp_path, Console(file=output, width=180))
 
     report.print_to(Console(file=output, width=180))
     assert report.exit_code == 0, output.getvalue()

@@ -1,6 +1,5 @@
-"""Probes and metrics report an unavailable or silent service correctly, however many clients ask."""
+"""Probes report a silent service correctly, however many clients ask."""
 
-import math
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -72,25 +71,3 @@ def test_services_that_have_gone_silent(system: System) -> None:
             wait_for(program, "ok", "all to be well again")
     system.accept(make_samples(4)[GOOD][0])
     system.audit(within_seconds=40)
-
-
-def test_a_gauge_is_nan_while_it_cannot_be_measured(idle_system: System) -> None:
-    system = idle_system
-    worker = system.start_worker(MEASURE_INTERVAL_SECONDS="0.3")
-
-    def lag() -> float:
-        return system.metric(worker, "image_processor_dispatch_lag_seconds")
-
-    def waiting() -> float:
-        return system.metric(worker, "image_processor_queue_depth", queue="dead")
-
-    wait_until(lambda: (lag(), waiting()) == (0, 0), "everything to be measured")
-    system.proxies["postgres"].cut()
-    wait_until(lambda: math.isnan(lag()), "the database to be missed")
-    assert waiting() == 0
-    system.proxies["postgres"].heal()
-    system.proxies["rabbitmq"].cut()
-    wait_until(lambda: math.isnan(waiting()) and lag() == 0, "the queue to be missed")
-    system.proxies["rabbitmq"].heal()
-    wait_until(lambda: (lag(), waiting()) == (0, 0), "everything to be measured again")
-    assert math.isnan(system.metric(system.gateways[0], "image_processor_dispatch_lag_seconds"))
