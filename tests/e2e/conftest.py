@@ -26,10 +26,15 @@ from common.wiring import open_blobs
 from tests.conftest import require_services
 from tests.support.broker import management_url
 from tests.support.databases import migrated_template
+from tests.support.forked import ForkedServer, ForkedStack
 from tests.support.nginx import nginx_before
 from tests.support.pgbouncer import through_pgbouncer
 from tests.support.redis_servers import claimed_database
 from tests.support.stack import OneServer, Stack
+
+# scripts/release tries another installation on the session's stacks, and a fork would run this one.
+_SessionStack = Stack if os.environ.get("TEST_PROGRAM") else ForkedStack
+_SessionServer = OneServer if os.environ.get("TEST_PROGRAM") else ForkedServer
 
 
 def management(settings: Settings, method: str, path: str, **body: Any) -> None:
@@ -121,13 +126,13 @@ def _running(stack: Stack, workers: int) -> Iterator[Stack]:
 
 @pytest.fixture(scope="session")
 def embedded_stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    with _running(Stack(tmp_path_factory.mktemp("stack-embedded"), {}, None), workers=2) as stack:
+    with _running(_SessionStack(tmp_path_factory.mktemp("stack-embedded"), {}, None), workers=2) as stack:
         yield stack
 
 
 @pytest.fixture(scope="session")
 def serve_stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    with _running(OneServer(tmp_path_factory.mktemp("stack-serve"), {}), workers=2) as stack:
+    with _running(_SessionServer(tmp_path_factory.mktemp("stack-serve"), {}), workers=2) as stack:
         yield stack
 
 
@@ -141,7 +146,7 @@ def services_stack(
         if os.environ.get("THROUGH_PGBOUNCER"):
             pooler = through_pgbouncer(environment["POSTGRES_URL"], tmp_path_factory.mktemp("pgbouncer"))
             environment["POSTGRES_URL"] = running.enter_context(pooler)
-        yield running.enter_context(_running(Stack(folder, environment, settings.issuer), workers=2))
+        yield running.enter_context(_running(_SessionStack(folder, environment, settings.issuer), workers=2))
 
 
 @pytest.fixture(scope="session")
@@ -168,6 +173,8 @@ def stack(request: pytest.FixtureRequest) -> Stack:
 
 # For what a proxy can spoil: bodies, early refusals, streams, long waits, downloads and addresses.
 also_through_nginx = pytest.mark.parametrize("stack", ["serve", "services", "nginx"], indirect=True)
+# The same where the stores don't matter. The full stack is behind nginx, so it needs no row of its own.
+on_serve_and_through_nginx = pytest.mark.parametrize("stack", ["serve", "nginx"], indirect=True)
 # For what doesn't depend on the stores, the broker or the login.
 on_one_stack = pytest.mark.parametrize("stack", ["serve"], indirect=True)
 
@@ -186,12 +193,21 @@ def own_stack(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path
 def stack_of_its_own(mode: str, settings: Settings, folder: Path) -> Iterator[Stack]:
     with ExitStack() as services:
         if mode == "embedded":
-            stack = Stack(folder, {}, None)
+            stack = ForkedStack(folder, {}, None)
         elif mode == "serve":
-            stack = OneServer(folder, {})
+            stack = ForkedServer(folder, {})
         else:
             environment = services.enter_context(own_services(settings))
-            stack = Stack(folder, environment, settings.issuer)
+            stack = ForkedStack(folder, environment, settings.issuer)
         stack.environment |= {"TMPDIR": str(folder), "LEASE_SECONDS": "5"}
         with _running(stack, workers=1):
             yield stack
+
+
+@contextmanager
+def standalone_with(folder: Path, *options: str) -> Iterator[str]:
+    """Runs `standalone` with these options, and yields its address."""
+    stack = ForkedStack(folder, {}, None)
+    stack.command = lambda: ["standalone", *options]
+    with _running(stack, workers=1):
+        yield stack.url

@@ -13,6 +13,7 @@ import pytest
 from PIL import Image
 
 from common.runtime.http_server import allow_open_files
+from tests.e2e.conftest import on_serve_and_through_nginx
 from tests.support.gateway_server import END, FORM, PART
 from tests.support.pictures import photo_jpeg
 
@@ -20,8 +21,6 @@ pytestmark = pytest.mark.slow
 
 SMALL = photo_jpeg(64, 48)
 BURST = 300
-# nginx passes each request on as it arrives, so the full stack behind it gets the same burst.
-on_serve_and_through_nginx = pytest.mark.parametrize("stack", ["serve", "nginx"], indirect=True)
 
 
 async def ask(stack, path, headers, body=b"", together=None):

@@ -22,6 +22,7 @@ from bench import processes
 from common.config.settings import Settings
 from common.ports.blob_store import IN_MEMORY_BYTES
 from tests.support.commands import run_command
+from tests.support.forked import ForkedProcess
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.sockets import free_port
@@ -249,7 +250,7 @@ def test_a_starting_gateway_refuses_connections_so_that_a_proxy_asks_another(mig
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = free_port()
         database = f"postgresql://a:b@127.0.0.1:{silent.getsockname()[1]}/c"
-        process = Process(
+        process = ForkedProcess(
             ["gateway"], migrated_environment | {"GATEWAY_PORT": str(port), "POSTGRES_URL": database}, tmp_path / "log"
         )
         silent.settimeout(60)

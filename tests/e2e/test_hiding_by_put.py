@@ -1,24 +1,16 @@
 """A plain PUT that makes the first name hide something also covers the image's own picture."""
 
-from contextlib import closing
 from io import BytesIO
 
 import pytest
 from PIL import Image
 
-from tests.support.forked import ForkedServer
+from tests.e2e.conftest import on_one_stack
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, on_one_stack]
 
 LEFT, RIGHT = "redact:50x100+0+0:000000", "redact:50x100+50+0:000000"
 WAIT = {"Prefer": "wait=30"}
-
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory):
-    with closing(ForkedServer(tmp_path_factory.mktemp("hiding-by-put"), {})) as stack:
-        stack.start()
-        yield stack
 
 
 def uploaded(stack, steps):

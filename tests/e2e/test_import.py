@@ -14,10 +14,9 @@ from minio import Minio
 
 from tests.conftest import require_services
 from tests.support.commands import run_command
-from tests.support.forked import ForkedStack
+from tests.support.forked import ForkedProcess, ForkedStack
 from tests.support.pictures import coloured_pdf, photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Process
 
 pytestmark = pytest.mark.slow
 
@@ -244,7 +243,7 @@ def test_a_shops_export_is_stored_once(collection, shop):
 )
 def test_it_goes_on_and_fetches_only_what_is_missing(collection, shop, number, exit_code):
     collection.write({"list.txt": f"{shop.url}/a\n{shop.url}/held\n{shop.url}/b\n".encode()})
-    first = Process([*collection.command, "list.txt"], {}, collection.folder / "log")
+    first = ForkedProcess([*collection.command, "list.txt"], {}, collection.folder / "log")
     try:
         wait_until(lambda: len(collection.stored()) == 2 and "/held" in shop.asked, "two images", 60)
     finally:

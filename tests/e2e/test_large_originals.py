@@ -7,10 +7,8 @@ import pytest
 from PIL import Image
 
 from image_processor_client import Client, Password, Refused
-from tests.support.forked import ForkedProcess
-from tests.support.polling import wait_until
+from tests.e2e.conftest import standalone_with
 from tests.support.rendering import corners, is_near
-from tests.support.stack import free_port
 
 pytestmark = pytest.mark.slow
 
@@ -30,15 +28,8 @@ def origin(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory, origin):
-    port = free_port()
-    log = tmp_path_factory.mktemp("service") / "log"
-    service = ForkedProcess(["standalone", "--port", str(port), f"--source=origin={origin}"], {}, log)
-    try:
-        wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
-        assert service.is_running(), service.log.read_text()
-        yield f"http://localhost:{port}"
-    finally:
-        service.kill()
+    with standalone_with(tmp_path_factory.mktemp("service"), f"--source=origin={origin}") as url:
+        yield url
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ import pytest
 
 from common.adapters.sql.accounts.issuer_keys import SqlIssuerKeyStore
 from common.config.settings import Settings
-from tests.e2e.conftest import migrate, own_services
+from tests.e2e.conftest import own_services
 from tests.support.commands import run_command
 from tests.support.databases import opened
 from tests.support.forked import ForkedProcess, ForkedStack
@@ -69,10 +69,9 @@ def test_a_worker_that_starts_without_the_broker_works_and_the_outage_shows(sett
     missing = {"RABBITMQ_URL": f"amqp://127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}
     port = free_port()
     with (
-        own_services(settings, is_migrated=False) as services,
+        own_services(settings) as services,
         closing(ForkedStack(tmp_path, services | missing, settings.issuer)) as stack,
     ):
-        migrate(services)
         stack.workers.append(
             ForkedProcess(["worker"], stack.environment | {"WORKER_PORT": str(port)}, tmp_path / "worker.log")
         )

@@ -5,8 +5,9 @@ from pathlib import Path
 import httpx
 import pytest
 
+from tests.support.forked import ForkedProcess
 from tests.support.polling import wait_until
-from tests.support.stack import Process, free_port
+from tests.support.stack import free_port
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +25,7 @@ def test_a_program_that_waits_for_its_database_is_alive_and_not_ready(program: s
         "MINIO_ENDPOINT": nowhere,
         "KEYCLOAK_URL": f"http://{nowhere}",
     }
-    process = Process([program], environment, tmp_path / "log")
+    process = ForkedProcess([program], environment, tmp_path / "log")
 
     def live() -> httpx.Response | None:
         assert process.is_running(), process.log.read_text()

@@ -13,6 +13,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from tests.support.forked import ForkedServer
 from tests.support.sockets import free_port
 from tests.support.stack import OneServer
 
@@ -62,7 +63,7 @@ def test_probes_are_hidden_from_requests_through_a_proxy(server, path, forwarded
 
 def test_metrics_are_hidden_behind_a_proxy_that_adds_no_header(tmp_path):
     port = free_port()
-    with closing(OneServer(tmp_path, {"METRICS_PORT": str(port)})) as server:
+    with closing(ForkedServer(tmp_path, {"METRICS_PORT": str(port)})) as server:
         server.command = lambda: ["serve", "--url", "https://img.example.com"]
         server.start_gateway()
 
@@ -76,7 +77,7 @@ def test_metrics_are_hidden_behind_a_proxy_that_adds_no_header(tmp_path):
 def test_a_taken_metrics_port_stops_no_start(tmp_path):
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,
-        closing(OneServer(tmp_path, {"METRICS_PORT": str(taken.getsockname()[1])})) as server,
+        closing(ForkedServer(tmp_path, {"METRICS_PORT": str(taken.getsockname()[1])})) as server,
     ):
         server.command = lambda: ["serve", "--url", "https://img.example.com"]
         server.start_gateway()

@@ -15,11 +15,9 @@ from cli.moving.importing.manifest import MANIFEST
 from cli.pictures import takedown as command
 from cli.pictures import visitor
 from image_processor_client import Client, Password
+from tests.e2e.conftest import standalone_with
 from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess
 from tests.support.pictures import photo_jpeg
-from tests.support.polling import wait_until
-from tests.support.stack import free_port
 
 pytestmark = pytest.mark.slow
 
@@ -34,15 +32,9 @@ def origin(tmp_path_factory):
 @pytest.fixture(scope="module")
 def url(tmp_path_factory, origin):
     folder = tmp_path_factory.mktemp("takedown")
-    port = free_port()
     (folder / "config.yaml").write_text("sources: {shop: {owner: user, public: true}}")
-    service = ForkedProcess(["standalone", "--port", str(port), f"--source=origin={origin}"], {}, folder / "log")
-    try:
-        wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
-        assert service.is_running(), service.log.read_text()
-        yield f"http://localhost:{port}"
-    finally:
-        service.kill()
+    with standalone_with(folder, f"--source=origin={origin}") as url:
+        yield url
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ import multiprocessing
 import os
 import signal
 import sys
+import tempfile
 from contextlib import suppress
 from pathlib import Path
 
@@ -26,6 +27,7 @@ def run_program(arguments: list[str], environment: dict[str, str], log: Path) ->
     os.chdir(log.parent)
     os.environ.clear()
     os.environ.update(environment)
+    tempfile.tempdir = None  # an import may have looked it up, before TMPDIR was this program's
     if "serve" in arguments:
         os.environ.pop("POSTGRES_URL", None)  # it names the tests' own server, and `serve` refuses it
     with log.open("ab") as output:

@@ -5,12 +5,10 @@ It sends the picture last.jpg only once its working folder has a file `go`.
 
 import asyncio
 import os
-import sys
 from contextlib import contextmanager
 
-from cli import start
 from image_processor_client import AsyncClient
-from tests.support.stack import Process
+from tests.support.forked import ForkedProcess, run_program
 
 LAST = "last.jpg"
 GO = "go"
@@ -20,8 +18,7 @@ _upload = AsyncClient.upload
 @contextmanager
 def held_push(folder, *arguments, environment=None):
     """Yields the process, which works in that folder and has its log there."""
-    # -P keeps this folder out of the import path, as it has a module named gateway.
-    process = Process(["push", *arguments], environment or {}, folder / "log", (sys.executable, "-P", __file__))
+    process = _HeldProcess(["push", *arguments], environment or {}, folder / "log")
     try:
         yield process
     finally:
@@ -35,6 +32,10 @@ async def _upload_when_allowed(client, picture, **options):
     return await _upload(client, picture, **options)
 
 
-if __name__ == "__main__":
+def _run_held(arguments, environment, log):
     AsyncClient.upload = _upload_when_allowed
-    start()
+    run_program(arguments, environment, log)
+
+
+class _HeldProcess(ForkedProcess):
+    run = staticmethod(_run_held)

@@ -14,8 +14,8 @@ import pytest
 from tests.support.cloudinary.clients import NodeSdk, PythonSdk, install, running_node
 from tests.support.cloudinary.loopback import allow_only_loopback
 from tests.support.cloudinary.servers import BLUE, RED, plain, started, variable
+from tests.support.forked import ForkedServer
 from tests.support.repeats import repeats
-from tests.support.stack import OneServer
 
 
 @pytest.fixture(autouse=True)
@@ -28,7 +28,7 @@ def only_loopback(monkeypatch):
 
 @pytest.fixture(scope="session")
 def server(tmp_path_factory):
-    with started(OneServer(tmp_path_factory.mktemp("cloudinary"), {})) as stack:
+    with started(ForkedServer(tmp_path_factory.mktemp("cloudinary"), {})) as stack:
         yield stack
 
 
@@ -56,7 +56,8 @@ def python_sdk(server, monkeypatch):
 
 
 @pytest.fixture(params=["python", *repeats("node", "node-1")])
-def sdk(request):
+def sdk(request, server):
+    """The server starts before `only_loopback`, which would refuse the Unix socket of the process that forks it."""
     if request.param == "python":
         return request.getfixturevalue("python_sdk")
     return NodeSdk(request.getfixturevalue("node"), request.param.replace("node", "cloudinary"))
