@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.conftest import also_through_nginx
+from tests.e2e.conftest import on_one_stack, on_serve_and_through_nginx
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack
 
@@ -21,7 +21,7 @@ LIMIT = 10_485_760
         ("Bearer a.b.c", 'Bearer realm="ImageProcessor", error="invalid_token", error_description='),
     ],
 )
-@also_through_nginx
+@on_serve_and_through_nginx
 def test_without_a_good_token_the_response_comes_before_a_body_byte_is_sent(
     stack: Stack, authorization: str | None, challenge: str
 ) -> None:
@@ -52,7 +52,7 @@ def test_without_a_good_token_the_response_comes_before_a_body_byte_is_sent(
     ],
     ids=["text", "over 10 MiB", "unknown step"],
 )
-@also_through_nginx
+@on_serve_and_through_nginx
 def test_an_upload_that_cannot_be_taken(
     stack: Stack, content: bytes, name: str, form: dict[str, str], status: int, slug: str
 ) -> None:
@@ -66,7 +66,7 @@ def test_an_upload_that_cannot_be_taken(
     assert problem["request_id"] == response.headers["x-request-id"]
 
 
-@also_through_nginx
+@on_serve_and_through_nginx
 def test_over_the_limit_without_a_content_length(stack: Stack) -> None:
     def body() -> Iterator[bytes]:
         yield b'--x\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n'
@@ -82,7 +82,7 @@ def test_over_the_limit_without_a_content_length(stack: Stack) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("length_is_told", [True, False])
-@also_through_nginx
+@on_serve_and_through_nginx
 def test_a_body_without_end_costs_no_memory(stack: Stack, length_is_told: bool) -> None:
     # given
     assert stack.gateway is not None
@@ -137,6 +137,7 @@ def test_a_truncated_jpeg_ends_and_says_why(stack: Stack) -> None:
 
 @pytest.mark.parametrize("path", ["/api/v1/images/{}/content", "/image/{}"])
 @pytest.mark.parametrize("image_id", ["01936c2e-0000-7000-8000-000000000000", "..%2F..%2Fetc"])
+@on_one_stack
 def test_an_unknown_id_and_one_that_is_no_uuid(stack: Stack, path: str, image_id: str) -> None:
     response = stack.http.get(path.format(image_id), headers=stack.as_user())
 

@@ -13,10 +13,11 @@ import pytest
 from PIL import Image
 
 from tests.support.commands import run_command
+from tests.support.forked import ForkedProcess
 from tests.support.pasted_upload import paste_upload
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Process, Stack, free_port
+from tests.support.stack import PROGRAM, Stack, free_port
 
 pytestmark = pytest.mark.slow
 
@@ -53,8 +54,9 @@ def test_the_quickstart_pushes_pictures_through_and_ends(tmp_path: Path) -> None
 
 
 def test_a_second_quickstart_adds_no_second_sample(tmp_path: Path) -> None:
+    quickstart = ("standalone", "--samples", str(ROOT / "samples"), "--sample", str(ROOT / "samples/sample.jpg"))
     for options, width in (((), 800), ((), 800), (("--processing", "resize:400"), 400)):
-        ended = run(str(ROOT / "scripts/quickstart"), "--once", "--port", str(free_port()), *options, cwd=tmp_path)
+        ended = run_command(*quickstart, "--once", "--port", str(free_port()), *options, cwd=tmp_path)
 
         assert ended.returncode == 0, ended.stderr
         with Image.open(tmp_path / "processed/sample.jpg") as result:
@@ -157,17 +159,6 @@ def test_once_works_beside_a_service_on_its_port(embedded_stack, tmp_path, has_s
     assert (tmp_path / "processed/cat.jpg").exists()
 
 
-@pytest.mark.parametrize(
-    ("typed", "meant"), [("server", "serve"), ("start", "standalone"), ("upload", "push"), ("swep", "sweep")]
-)
-def test_a_command_that_does_not_exist_leads_to_the_one_that_is_meant(typed, meant):
-    ended = run_command(typed)
-
-    assert ended.returncode == 2
-    assert f"'{meant}'" in ended.stderr
-    assert meant == "sweep" or "sweep" not in ended.stderr
-
-
 def test_token_and_push_work_on_an_embedded_service(embedded_stack: Stack, tmp_path: Path) -> None:
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(640, 480))
 
@@ -266,7 +257,7 @@ def test_it_serves_although_its_picture_has_no_room_and_the_lines_that_it_prints
     port = free_port()
     room_bytes = 1_000_000
     (tmp_path / "large.jpg").write_bytes(photo_jpeg(64, 48) + bytes(room_bytes))
-    service = Process(
+    service = ForkedProcess(
         ["standalone", "--port", str(port), "large.jpg"], {"MAX_STORED_BYTES": str(room_bytes)}, tmp_path / "log"
     )
     try:

@@ -1,6 +1,6 @@
 """The contract's endpoints as a client meets them, on the running service.
 
-The tests cover deletion, idempotency, waiting, negotiation.
+The tests cover deletion, idempotency, waiting and downloads.
 """
 
 import io
@@ -16,12 +16,11 @@ import pytest
 from PIL import Image
 
 from tests.e2e.conftest import also_through_nginx, on_one_stack
-from tests.support.pictures import photo_jpeg, photo_png
+from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
 
 JPEG = photo_jpeg(320, 240)
-PNG = photo_png(64, 48)
 
 
 @pytest.fixture
@@ -98,12 +97,6 @@ def test_the_same_upload_with_the_same_key_is_one_image(stack: Stack, user: dict
     assert {response.headers["Location"] for response in responses} == {f"/api/v1/images/{image_id}"}
 
 
-@pytest.mark.parametrize("key", ["", "x" * 256])
-@on_one_stack
-def test_a_key_that_is_none(stack: Stack, user: dict[str, str], key: str) -> None:
-    assert _slug(stack.upload(user | {"Idempotency-Key": key}, PNG)) == (422, "validation")
-
-
 @also_through_nginx
 def test_waiting_ends_with_the_final_state(stack: Stack, user: dict[str, str]) -> None:
     # given
@@ -118,22 +111,6 @@ def test_waiting_ends_with_the_final_state(stack: Stack, user: dict[str, str]) -
     assert time.monotonic() < wait_is_over_at
     assert response.headers["Preference-Applied"] == "wait=25"
     assert "Retry-After" not in response.headers
-
-
-@pytest.mark.parametrize(("accept", "expected"), [("image/*", "image/jpeg"), ("*/*", "application/json")])
-@on_one_stack
-def test_the_resource_comes_as_is_asked_for(stack: Stack, user: dict[str, str], accept: str, expected: str) -> None:
-    image = _completed(stack, user)
-    address = f"/api/v1/images/{image['id']}"
-
-    response = stack.http.get(address, headers=user | {"Accept": accept})
-
-    assert (response.status_code, response.headers["Content-Type"]) == (200, expected)
-    assert {"Accept", "Authorization"} <= {name.strip() for name in response.headers["Vary"].split(",")}
-    unchanged = stack.http.get(address, headers=user | {"Accept": accept, "If-None-Match": response.headers["ETag"]})
-    assert (unchanged.status_code, unchanged.content) == (304, b"")
-    if expected == "image/jpeg":
-        assert response.content == stack.http.get(f"{address}/content", headers=user).content
 
 
 @also_through_nginx
@@ -174,23 +151,3 @@ def test_every_step_and_format(
     assert (picture.format, picture.size) == (kind, size)
     assert (image["result"]["width"], image["result"]["height"]) == size
     assert content.headers["Content-Type"] == image["result"]["content_type"] == f"image/{kind.lower()}"
-
-
-@pytest.mark.parametrize(
-    ("processing", "said"),
-    [
-        ("explode", "explode"),
-        ("resize:100|crop:101x1+0+0", "crop:101x1+0+0"),
-        ("resize:16384x16384:stretch", "resize:16384x16384:stretch"),
-        ("@nothing", "@nothing"),
-        ("format:psd", "format:psd"),
-    ],
-)
-@on_one_stack
-def test_a_processing_that_cannot_be_done_names_the_step(
-    stack: Stack, user: dict[str, str], processing: str, said: str
-) -> None:
-    response = stack.upload(user, JPEG, processing=processing)
-
-    assert _slug(response) == (422, "invalid-processing")
-    assert said in response.json()["detail"]

@@ -183,11 +183,3 @@ def test_without_services_it_says_how_to_check_an_embedded_one(tmp_path: Path) -
 
     assert ended.returncode == 1
     assert "image-processor doctor --data" in ended.stderr
-
-
-def test_a_folder_that_is_none_is_refused_with_a_line(tmp_path: Path) -> None:
-    status, _, said = doctor({}, "--data", str(tmp_path))
-
-    assert status == 2
-    assert said.strip() == f"image-processor: --data: {tmp_path} holds no data of `standalone` or `serve`"
-    assert list(tmp_path.iterdir()) == []

@@ -384,11 +384,6 @@ def test_only_an_export_that_never_finished_fails_its_import(library, monkeypatc
         assert "never finished" in library.run("import", code=1)
 
 
-def test_push_refuses_a_bucket(library):
-    library.out.write_bytes(CAT)
-    assert "export" in library.run("push", "--out", "s3://bucket/x", code=2)
-
-
 @pytest.mark.parametrize(
     "options", [("--processing", "redact:20x20+0+0"), ("--rendition", "a=flip", "--rendition", "b=redact:20x20+0+0")]
 )

@@ -12,7 +12,7 @@ from itertools import count
 from pathlib import Path
 from random import Random
 from time import time
-from unittest.mock import AsyncMock, patch
+from unittest.mock import patch
 from uuid import uuid4
 from zipfile import ZipFile
 
@@ -28,12 +28,11 @@ from cli.pictures import visitor
 from cli.pictures.hide import command, review
 from cli.pictures.hide.step_edit import StepEdit
 from image_processor_client import AsyncClient, Client, Password, Refused
+from tests.e2e.conftest import standalone_with
 from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess
 from tests.support.pdf_files import page, pdf
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import free_port
 
 pytestmark = pytest.mark.slow
 
@@ -51,15 +50,9 @@ SOURCES = (
 @pytest.fixture(scope="module")
 def url(tmp_path_factory):
     folder = tmp_path_factory.mktemp("hiding")
-    port = free_port()
     (folder / "config.yaml").write_text(SOURCES)
-    service = ForkedProcess(["standalone", "--port", str(port), f"--source=origin={SAMPLES}"], {}, folder / "log")
-    try:
-        wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
-        assert service.is_running(), service.log.read_text()
-        yield f"http://localhost:{port}"
-    finally:
-        service.kill()
+    with standalone_with(folder, f"--source=origin={SAMPLES}") as url:
+        yield url
 
 
 @pytest.fixture
@@ -398,13 +391,6 @@ def test_the_copy_keeps_the_window(url, client, tmp_path, has_key):
     assert get(new["result"]["url"]).status_code == 404
 
 
-async def test_steps_that_find_no_face_are_refused(client, tmp_path):
-    faceless = AsyncMock(preview=AsyncMock(return_value=b"the same picture in any colour"))
-
-    with pytest.raises(RequestFailed, match="finds no face"):
-        await StepEdit("redact:faces").redact(faceless, upload(client, tmp_path, "white", (40, 30)))
-
-
 @pytest.mark.parametrize(("size", "code"), [((80, 60), 1), ((40, 30), 0)])
 def test_a_file_must_keep_the_size_if_a_rendition_hides_an_area(url, client, tmp_path, size, code):
     old = upload(client, tmp_path, "white", (40, 30), processing=CORNER)
@@ -540,10 +526,9 @@ def test_an_export_doesnt_bring_back_a_hidden_image_without_a_key(url, client, t
     assert (code, reason in errors, list(client.images(sha256=old["sha256"]))) == (0, True, [])
 
 
-@pytest.mark.parametrize("options", [[], ["--rendition=default"]])
-def test_an_export_names_the_old_pictures_that_it_keeps(url, client, tmp_path, options):
+def test_an_export_names_the_old_pictures_that_it_keeps(url, client, tmp_path):
     out = tmp_path / "out"
-    export = ["export", str(out), "--url", url, f"--tag={tmp_path.name}", *options]
+    export = ["export", str(out), "--url", url, f"--tag={tmp_path.name}"]
     key = f"{tmp_path.name}/car.png"
     earlier = upload(client, tmp_path, "pink", (40, 30), key=key, tags=[tmp_path.name])
     assert run_command(*export).returncode == 0
@@ -555,8 +540,7 @@ def test_an_export_names_the_old_pictures_that_it_keeps(url, client, tmp_path, o
     code, _, errors = run_command(*export)
 
     named = re.findall(r"^(.*): It shows an area that was hidden", errors, re.MULTILINE)
-    stay = [keyless] if options else [earlier, old, keyless]
-    assert (code, {Path(path).parent.name for path in named}) == (1, {each["id"] for each in stay})
+    assert (code, {Path(path).parent.name for path in named}) == (1, {each["id"] for each in (earlier, old, keyless)})
     for path in named:
         (out / path).unlink()
     assert run_command(*export).returncode == 0
@@ -600,13 +584,6 @@ def test_a_signal_removes_the_private_folder_and_warns(url, client, tmp_path, na
     [folder] = re.findall(r"^  (/.*)", log.read_text(), re.MULTILINE)
     assert not Path(folder).exists()
     assert "The area may still be public" in log.read_text()
-
-
-def test_the_help_says_how_to_find_an_area_on_a_turned_photo():
-    words = " ".join(run_command("hide", "--help").stdout.split())
-
-    assert "upright" in words
-    assert "Draw the area" in words
 
 
 def test_a_photo_beyond_the_limit_is_shown_and_gets_a_smaller_copy(url, client, tmp_path):

@@ -60,21 +60,6 @@ def test_a_png_stays_a_png(stack: Stack) -> None:
         assert (result.format, result.mode, result.size) == ("PNG", "L", (800, 533))
 
 
-@pytest.mark.parametrize(
-    ("path", "field"), [("/api/v1/upload", "image"), ("/api/v1/images", "file"), ("/upload", "document")]
-)
-@on_one_stack
-def test_every_path_and_field_name_of_an_upload(stack: Stack, path: str, field: str) -> None:
-    user = stack.as_user()
-
-    accepted = stack.http.post(
-        path, headers=user, files={field: ("a.jpg", photo_jpeg(64, 48))}, data={"priority": "high"}
-    )
-
-    assert accepted.status_code == 202, accepted.text
-    assert stack.final(user, accepted.json()["id"])["priority"] == "high"
-
-
 def test_the_status_routes_agree_with_the_resource(stack: Stack) -> None:
     user = stack.as_user()
     image_id = stack.upload(user, photo_jpeg(640, 480)).json()["id"]

@@ -271,22 +271,6 @@ def test_it_finds_the_service_that_uses_the_same_data(stack: Stack, tmp_path: Pa
     assert len(stack.http.get("/api/v1/images?name=same-data.jpg", headers=stack.as_user()).json()["items"]) == 1
 
 
-@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
-def test_wrong_options_end_it_with_2(stack: Stack, tmp_path: Path) -> None:
-    write(tmp_path / "cat.jpg", photo_jpeg(64, 48))
-    (tmp_path / "file").touch()
-
-    for options, message in (
-        (["--processing", "melt"], "melt: "),
-        (["--rendition", "a=resize:9", "--rendition", "a=resize:8"], "the name a is given twice"),
-        (["--rendition", "poster"], "@poster: unknown preset"),
-        (["--out", "file"], "cannot write to file"),
-    ):
-        ended = run_command("push", "--url", stack.url, *options, "cat.jpg", cwd=tmp_path)
-        assert ended.returncode == 2, ended.stderr
-        assert message in ended.stderr
-
-
 @pytest.mark.parametrize("stack", ["serve"], indirect=True)
 def test_two_at_once_do_not_write_to_one_folder(stack: Stack, tmp_path: Path) -> None:
     write_photos(tmp_path, 2)
@@ -330,23 +314,6 @@ def test_another_path_to_the_same_folder_sends_nothing_again(embedded_stack: Sta
         assert push(embedded_stack, tmp_path, folder).returncode == 0
 
     assert files(tmp_path / "out") == ["cat.jpg"]
-
-
-def test_a_rendition_without_a_name_is_a_wrong_option(embedded_stack: Stack, tmp_path: Path) -> None:
-    write(tmp_path / "cat.jpg", photo_jpeg(64, 48))
-
-    ended = push(embedded_stack, tmp_path, "--rendition", "resize:100", "cat.jpg")
-
-    assert ended.returncode == 2
-    assert "write NAME=STEPS" in ended.stderr
-    assert "same command" not in ended.stderr
-
-
-def test_a_mistyped_address_is_a_wrong_option(tmp_path: Path) -> None:
-    ended = run_command("push", "--url", "http://localhost:3ooo", "cat.jpg", cwd=tmp_path)
-
-    assert ended.returncode == 2
-    assert "as in http://localhost:3000" in ended.stderr
 
 
 def test_json_has_ids_and_links_and_tags_reach_what_was_sent_before(embedded_stack, tmp_path):

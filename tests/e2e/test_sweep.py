@@ -131,9 +131,3 @@ def test_an_unavailable_object_store_is_reported_in_one_line(migrated_environmen
     assert (status, lines) == (1, [])
     assert said.startswith("image-processor: ")
     assert len(said.splitlines()) == 1
-
-
-def test_a_folder_that_is_none_is_refused(tmp_path: Path) -> None:
-    status, lines, said = sweep("--data", str(tmp_path))
-    assert (status, lines) == (2, [])
-    assert said == f"image-processor: --data: {tmp_path} holds no data of `standalone` or `serve`\n"

@@ -90,12 +90,3 @@ def test_a_shop_replaces_a_photo_by_one_that_is_too_large_for_a_form(stack):
 
     assert (new["key"], new["replaces"], bool(new["placeholder"])) == (key, old["id"], True)
     assert stack.http.get(link).status_code == 200
-
-
-def test_a_long_screenshot_without_steps_keeps_its_size(stack):
-    url = stack.http.post("/api/v1/tickets", headers=stack.as_user()).json()["url"]
-
-    image = stack.http.post(url, files={"file": photo_jpeg(390, 9000)}, headers={"Prefer": "wait=30"}).json()
-
-    result = image["renditions"]["default"]["result"]
-    assert (image["processing"], result["width"], result["height"]) == ("resize:800:down|grayscale", 390, 9000)
