@@ -13,6 +13,7 @@ import signal
 import subprocess
 import sys
 import time
+from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -73,6 +74,40 @@ def run(server, tmp_path):
         return done.stdout + (done.stderr if status else "")
 
     return run
+
+
+@pytest.fixture
+def decide(server, monkeypatch, capsys):
+    """Like `run`, but in this process. A person's commands need no classifier, and can't crash."""
+
+    def decide(*arguments, status=0, answer=""):
+        with ExitStack() as clients, monkeypatch.context() as patch:
+
+            def client_that_is_closed(*values, **options):
+                return clients.enter_context(Client(*values, **options))
+
+            patch.setattr("image_processor_client.Client", client_that_is_closed)
+            patch.setenv("IMAGE_PROCESSOR_KEY", server.token("visitors"))
+            patch.setattr(sys, "argv", ["moderate.py", *arguments, "--url", server.url])
+            patch.setattr(sys, "stdin", io.StringIO(answer))
+            code = exit_code_of(EXAMPLE / "moderate.py")
+        output, errors = capsys.readouterr()
+        assert code == status, errors
+        return output + (errors if status else "")
+
+    return decide
+
+
+def exit_code_of(script):
+    """Runs a script, and treats its `sys.exit` as Python does."""
+    try:
+        runpy.run_path(str(script), run_name="__main__")
+    except SystemExit as ended:
+        if isinstance(ended.code, int):
+            return ended.code
+        sys.stderr.write(f"{ended.code}\n")
+        return 1
+    return 0
 
 
 def picture(*colours, kind="PNG", size=(32, 32)):
@@ -139,7 +174,7 @@ def test_a_fetched_model_decides_only_if_it_is_chosen(server, service, run, tmp_
     assert state(server, service, seen) == "accepted"
 
 
-def test_a_person_accepts_refuses_and_changes_their_mind(server, service, run):
+def test_a_person_accepts_refuses_and_changes_their_mind(server, service, decide):
     image_id = upload(service, picture("blue"))
     for command, expected in [
         ("refuse", "refused"),
@@ -147,7 +182,7 @@ def test_a_person_accepts_refuses_and_changes_their_mind(server, service, run):
         ("refuse", "refused"),
         ("accept", "accepted"),
     ]:
-        run(command, image_id)
+        decide(command, image_id)
         assert state(server, service, image_id) == expected
 
 
@@ -189,36 +224,36 @@ def test_a_person_doesnt_overrule_a_decision_that_they_havent_seen(server, servi
     assert state(server, service, image_id) == "refused"
 
 
-def test_refuse_withdraws_a_picture_that_was_moved_by_hand(server, service, run):
+def test_refuse_withdraws_a_picture_that_was_moved_by_hand(server, service, decide):
     image_id = upload(service, picture("blue"))
     service.update(image_id, key="visitors/moved.png", tags=["holiday", example.REVIEW])
     url = f"{server.url}/s/visitors/moved.png"
     assert httpx.get(url, timeout=60).status_code == 200
-    run("refuse", image_id)
+    decide("refuse", image_id)
     assert httpx.get(url, timeout=60).status_code == 404
     assert set(service.get(image_id)["tags"]) == {"holiday", example.REFUSED}
 
 
-def test_refuse_names_the_image_that_has_taken_over_the_url(server, service, run):
+def test_refuse_names_the_image_that_has_taken_over_the_url(server, service, decide):
     image_id = upload(service, picture("blue"))
-    run("accept", image_id)
+    decide("accept", image_id)
     newer = service.upload(picture("red"), key=f"visitors/{image_id}", replace=True)["id"]
     service.wait(newer)
 
-    assert f"now shows the image {newer}" in run("refuse", image_id, status=1)
+    assert f"now shows the image {newer}" in decide("refuse", image_id, status=1)
 
 
-def test_accept_asks_before_it_publishes_unseen_pages(server, service, run):
+def test_accept_asks_before_it_publishes_unseen_pages(server, service, decide):
     blue_page = page("0 0 1 rg 0 0 300 150 re f")
     image_id = upload(service, pdf(blue_page, blue_page))
     for answer in ("", "\n", "no\n"):
-        assert "2 pages" in run("accept", image_id, answer=answer, status=1)
+        assert "2 pages" in decide("accept", image_id, answer=answer, status=1)
         assert state(server, service, image_id) == "pending"
-    run("accept", image_id, answer="y\n")
+    decide("accept", image_id, answer="y\n")
     assert state(server, service, image_id) == "accepted"
 
 
-def test_accept_asks_about_every_file_that_may_hold_more(server, service, run):
+def test_accept_asks_about_every_file_that_may_hold_more(server, service, decide):
     files = {
         "2 frames": picture("blue", "red", kind="GIF"),
         "video": video(),
@@ -226,17 +261,17 @@ def test_accept_asks_about_every_file_that_may_hold_more(server, service, run):
     }
     for warning, content in files.items():
         image_id = upload(service, content)
-        assert warning in run("accept", image_id, status=1)
+        assert warning in decide("accept", image_id, status=1)
         assert state(server, service, image_id) == "pending"
 
 
-def test_a_decision_needs_an_image_outside_the_trash(service, run):
+def test_a_decision_needs_an_image_outside_the_trash(service, decide):
     image_id = upload(service, picture("blue"))
     trashed = service.trash(image_id)
-    assert "Restore it" in run("accept", image_id, status=1)
+    assert "Restore it" in decide("accept", image_id, status=1)
     assert service.get(image_id) == trashed
-    assert "id" in run("refuse", status=2).splitlines()[-1].split()
-    assert "Traceback" not in run("refuse", "cat.png", status=1)
+    assert "id" in decide("refuse", status=2).splitlines()[-1].split()
+    assert "Traceback" not in decide("refuse", "cat.png", status=1)
 
 
 def test_the_readmes_model_json_names_the_class_that_marqos_model_calls_nsfw():
@@ -323,7 +358,7 @@ def test_a_persons_decision_stands(service, decision):
     assert [service.get(image_id)] == decided
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_the_real_model_tells_a_cup_from_other_pictures(server, service, run, tmp_path):
     run(program="fetch_model.py")
     model = json.loads((tmp_path / "model.json").read_text())
@@ -338,15 +373,15 @@ def test_the_real_model_tells_a_cup_from_other_pictures(server, service, run, tm
 
 
 @pytest.mark.parametrize("verdict", ["accept", "refuse"])
-def test_an_upload_of_a_hidden_file_goes_into_the_trash(server, service, run, verdict):
+def test_an_upload_of_a_hidden_file_goes_into_the_trash(server, service, decide, verdict):
     content = picture("blue", size=(40, 30 + len(verdict)))
     hidden_id = upload(service, content)
     twin_id = upload(service, content)
     if verdict == "refuse":
-        run("accept", twin_id)
+        decide("accept", twin_id)
     service.refuse_file(hidden_id)
 
-    run(verdict, twin_id)
+    decide(verdict, twin_id)
 
     service.allow_file(hidden_id)
     assert (state(server, service, twin_id), service.get(twin_id)["trashed"]) == ("refused", True)
