@@ -214,7 +214,6 @@ def test_fetch_installs_only_the_pinned_file_and_only_once(plugin, tmp_path):
     assert (plugin / MODEL).read_bytes() == b"weights"
 
 
-@pytest.mark.release
 def test_real_model_cuts_a_person_and_a_product_beside_plain_pictures(plugin, tmp_path):
     fetched = run_python(plugin, plugin / "bin/cutout-fetch-model")
     assert fetched.returncode == 0, fetched.stderr

@@ -72,7 +72,6 @@ def test_a_generated_python_client_uploads_waits_and_downloads(embedded_stack, d
 
 
 @pytest.mark.usefixtures("description")
-@pytest.mark.release
 def test_generated_typescript_types_have_the_fields_of_the_json(tmp_path):
     npm_install(tmp_path, "openapi-typescript@7.13.0", "openapi-fetch@0.17.0", "typescript@5.9.3")
     (tmp_path / "use.ts").write_text(TYPESCRIPT)

@@ -107,7 +107,6 @@ def test_the_wheel_brings_everything_and_takes_a_plugin(wheel, programs, tmp_pat
         assert server.http.get("/api/v1/images", headers={"Authorization": f"Bearer {server.token()}"}).json()["items"]
 
 
-@pytest.mark.release
 def test_uvx_runs_it_from_a_git_address(repository):
     uvx = (UV, "tool", "run", "--python", sys.executable, "--from", f"git+{repository.as_uri()}", "image-processor")
 

@@ -139,7 +139,6 @@ def random_paths(seed, count, origin):
 
 
 @pytest.mark.timeout(600 + SAMPLES)
-@pytest.mark.release
 def test_random_urls_give_thumbors_pictures(real, origin, pictures, tmp_path):
     paths, names = zip(*random_paths(1, SAMPLES, origin), strict=True)
     compared = 0

@@ -9,12 +9,12 @@ from tests.support.cloudinary.servers import BLUE, RED, get, plain, shown, start
 from tests.support.stack import Stack
 
 # The first test that needs Node also waits for `npm install`.
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("cloudinary")]
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]
 
 
 @pytest.fixture(params=["server", "full_stack"])
-def service(request):
-    return request.getfixturevalue(request.param)
+def service(request, server):
+    return server if request.param == "server" else request.getfixturevalue("full_stack")
 
 
 @pytest.fixture

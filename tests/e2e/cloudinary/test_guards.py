@@ -60,7 +60,7 @@ def test_python_reaches_only_loopback(monkeypatch):
             connection.connect(("127.0.0.1", 80))
 
 
-@pytest.mark.release  # like all tests that this guard protects
+@pytest.mark.slow
 def test_node_reaches_only_loopback(node_folder):
     (node_folder / "stub.cjs").write_text(STUB)
     (node_folder / "attempts.cjs").write_text(f"(async () => {{{ATTEMPTS}}})()")

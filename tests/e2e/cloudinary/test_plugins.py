@@ -14,7 +14,7 @@ from tests.support.cloudinary.clients import Refused
 from tests.support.cloudinary.servers import BLUE, MAX_BYTES, RED, get, shown, variable
 
 # The first test that needs Node also waits for `npm install`.
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("cloudinary")]
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]
 
 
 def record(name, **content):

@@ -112,7 +112,6 @@ def test_the_sdk_verifies_the_signature_of_a_response(python_sdk, red, folder):
         assert python_sdk("utils.verify_api_response_signature", *signed, algorithm)
 
 
-@pytest.mark.release
 def test_nodes_sdk_verifies_the_signature_of_a_response(node, red):
     result = node("sdk", "cloudinary", "uploader.upload", [red])
 
