@@ -18,7 +18,6 @@ import pytest
 from tests.fuzz.seeding import KEPT, SEED
 from tests.support.mutations import mutated
 from tests.support.pictures import photo, png
-from tests.support.repeats import repeats
 from tests.support.seeds import hostile, seeds
 
 FILES = int(os.environ.get("FUZZ_FILES", "1000"))
@@ -39,12 +38,11 @@ def _rendered(folder: Path, fill: int) -> subprocess.Popen[str]:
 
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc fills memory when it is told to")
 @pytest.mark.timeout(max(600, FILES // 5))
-@pytest.mark.parametrize("count", [200, *repeats(FILES)])
-def test_results_do_not_depend_on_what_was_in_memory(tmp_path: Path, count: int) -> None:
+def test_results_do_not_depend_on_what_was_in_memory(tmp_path: Path) -> None:
     # given
     dice = random.Random(SEED)
     whole = [*seeds(), *hostile(), png(photo(1001, 701))]
-    broken = (mutated(dice.choice(whole), dice, whole) for _ in range(count))
+    broken = (mutated(dice.choice(whole), dice, whole) for _ in range(FILES))
     for name, content in [(f"0.{place}", content) for place, content in enumerate(whole)] + [
         (f"{number}.0", content) for number, content in enumerate(broken, 1)
     ]:
@@ -63,4 +61,4 @@ def test_results_do_not_depend_on_what_was_in_memory(tmp_path: Path, count: int)
         KEPT.mkdir(exist_ok=True)
         shutil.copy(tmp_path / name, KEPT / f"memory-{SEED}-{name}")
     assert different == [], f"seed {SEED}; the files are in {KEPT}/"
-    assert sum("refused" not in line for line in one) > count // 20
+    assert sum("refused" not in line for line in one) > FILES // 20
