@@ -16,29 +16,20 @@ from common.domain.ids import uuid7
 from common.domain.images.image import Usage
 from common.domain.jobs.job import jobs_of
 from migrations import online
-from tests.conftest import require_url
 from tests.support.builders import image
-from tests.support.databases import execute, opened, postgres_database, transaction
+from tests.support.databases import execute, opened, transaction
 from tests.support.earlier_rows import COMPLETED, insert_row, old_row, on
-from tests.support.old_databases import add_images, upgrade_to
+from tests.support.old_databases import add_images
 
 OWNERS = ["alice", "owner-1"]
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
-on_postgres = pytest.mark.parametrize("url", [pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+on_postgres = pytest.mark.parametrize("database_at", [pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
 
 
-@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.slow)])
-async def url(request, tmp_path, settings):
+@pytest.fixture
+async def url(database_at):
     """A database from before the totals."""
-    if request.param == "sqlite":
-        await upgrade_to(url := f"sqlite:///{tmp_path / 'images.db'}", "0041")
-        yield url
-        return
-    server = settings.postgres_url.get_secret_value()
-    require_url("PostgreSQL", server, 5432)
-    async with postgres_database(server) as url:
-        await upgrade_to(url, "0041")
-        yield url
+    return await database_at("0041")
 
 
 def random_upload(random):

@@ -15,7 +15,6 @@ from common.domain.jobs.job_selection import JobSelection
 from common.domain.wrong_clock import RetentionClock
 from tests.support.databases import opened
 from tests.support.earlier_rows import add_old_row, on
-from tests.support.old_databases import upgrade_to
 
 # The revision of 1.57.0.
 RELEASED = "0054"
@@ -41,9 +40,8 @@ CAUSES = {
 
 
 @pytest.fixture
-async def url(empty_url):
-    await upgrade_to(empty_url, RELEASED)
-    return empty_url
+async def url(database_at):
+    return await database_at(RELEASED)
 
 
 async def stored(url, **columns):

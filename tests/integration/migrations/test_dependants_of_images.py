@@ -58,9 +58,8 @@ async def migrate(url, *options):
     return await asyncio.to_thread(run_command, "migrate", *options, environment={"POSTGRES_URL": url})
 
 
-async def test_each_dependant_is_named_before_anything_changes(postgres_url):
-    async with postgres_database(postgres_url) as url:
-        await upgrade_to(url, LAST_OF_1)
+async def test_each_dependant_is_named_before_anything_changes(postgres_url, postgres_template_at):
+    async with postgres_database(postgres_url, await postgres_template_at(LAST_OF_1)) as url:
         await add_images(url, 3)
         await execute(url, "CREATE VIEW hooks AS SELECT id FROM webhooks; CREATE PUBLICATION everything FOR ALL TABLES")
         for making, _ in DEPENDANTS.values():

@@ -12,7 +12,6 @@ from tests.contract.keyed_images import KEY, new, replacing
 from tests.support.databases import opened
 from tests.support.earlier_rows import COMPLETED, add_old_row
 from tests.support.image_stores import HOUR
-from tests.support.old_databases import upgrade_to
 
 FAILED = {"status": "failed", "failure_code": "corrupt-image", "failure_detail": "It is cut.", "due_at": None}
 
@@ -21,11 +20,12 @@ def mark(image_id):
     return f"hidden-{image_id}-0123456789abcdef"
 
 
-async def test_marks_become_hidden_files(empty_url):
-    async def stored(content, state=COMPLETED, **columns):
-        return await add_old_row(empty_url, sha256=content.ljust(64, "0"), **state, **columns)
+async def test_marks_become_hidden_files(database_at):
+    url = await database_at("0057")
 
-    await upgrade_to(empty_url, "0057")
+    async def stored(content, state=COMPLETED, **columns):
+        return await add_old_row(url, sha256=content.ljust(64, "0"), **state, **columns)
+
     now = datetime.now(UTC)
     original = await stored("a", trashed_at=now)
     await stored("b", filename=f"{mark(original)}.png")  # as 1.48.0 named it
@@ -37,9 +37,9 @@ async def test_marks_become_hidden_files(empty_url):
     first_copy = await stored("1", filename=f"car-{mark(gone)}.png")
     copy = await stored("2", filename=f"car-{mark(gone)}-{mark(first_copy)}.png", key=KEY, accepted_at=now)
 
-    await asyncio.to_thread(upgrade, empty_url)
+    await asyncio.to_thread(upgrade, url)
 
-    async with opened(empty_url) as images:
+    async with opened(url) as images:
         for content, hidden in (("a", original), ("1", first_copy)):
             with pytest.raises(FileHidden, match=str(hidden)):
                 await images.add(new(content, key=None), HOUR)

@@ -11,7 +11,6 @@ import pytest
 from common.adapters.sql.connections.postgres_connections import APPLICATION_NAME
 from common.adapters.sql.schema import migration_sessions
 from common.errors import LaterMajorVersion, NotMigrated
-from tests.conftest import require_url
 from tests.support.commands import run_command
 from tests.support.data_folders import DataFolder, files_in, query
 from tests.support.databases import execute, opened, postgres_database, transaction
@@ -34,12 +33,9 @@ def short_wait(monkeypatch):
 
 
 @pytest.fixture
-async def url(settings):
+async def url(postgres_url, postgres_template_at):
     """An empty database of 1.57.0."""
-    server = settings.postgres_url.get_secret_value()
-    require_url("PostgreSQL", server, 5432)
-    async with postgres_database(server) as database:
-        await upgrade_to(database, LAST_OF_1)
+    async with postgres_database(postgres_url, await postgres_template_at(LAST_OF_1)) as database:
         yield database
 
 

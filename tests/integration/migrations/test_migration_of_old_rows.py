@@ -29,9 +29,8 @@ SUFFIX = "|needs:svg-ico"
 
 
 @pytest.fixture
-async def url(empty_url):
-    await upgrade_to(empty_url, BEFORE)
-    return empty_url
+async def url(database_at):
+    return await database_at(BEFORE)
 
 
 async def made(url, image_id, processing, asked_by, **columns):

@@ -5,12 +5,13 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
+import pytest
+
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.images.image import OriginCopy
 from tests.support.databases import opened
 from tests.support.earlier_rows import add_old_row
 from tests.support.image_stores import RESULT
-from tests.support.old_databases import upgrade_to
 
 RELEASED = "0054"
 NOW = datetime(2026, 3, 1, 2, 3, 4, 567_891, tzinfo=UTC)
@@ -39,29 +40,33 @@ CASES = [
 ]
 
 
+@pytest.fixture
+async def url(database_at):
+    return await database_at(RELEASED)
+
+
 async def migrated(url, rows):
     """Stores the rows as 1.57.0 did, migrates, and returns their ids."""
-    await upgrade_to(url, RELEASED)
     ids = [await add_old_row(url, **ORIGINAL_ONLY | row) for row in rows]
     await asyncio.to_thread(upgrade, url)
     return ids
 
 
-async def test_an_upload_reads_as_before(empty_url):
-    ids = await migrated(empty_url, [row for row, _ in CASES])
+async def test_an_upload_reads_as_before(url):
+    ids = await migrated(url, [row for row, _ in CASES])
 
-    async with opened(empty_url) as store:
+    async with opened(url) as store:
         for image_id, (_, expected) in zip(ids, CASES, strict=True):
             image = await store.get(image_id)
             # As text, because a focus names links and variants by its digits.
             assert repr({name: getattr(image, name) for name in expected}) == repr(expected)
 
 
-async def test_only_a_provisional_placeholder_is_replaced(empty_url):
-    final, provisional = await migrated(empty_url, [PLACEHOLDER, PLACEHOLDER | {"result_sha256": "provisional"}])
+async def test_only_a_provisional_placeholder_is_replaced(url):
+    final, provisional = await migrated(url, [PLACEHOLDER, PLACEHOLDER | {"result_sha256": "provisional"}])
     whole = True, replace(RESULT, color="#ffffff", thumbhash="efgh")
 
-    async with opened(empty_url) as store:
+    async with opened(url) as store:
         changed = await store.lend_placeholders({final: whole, provisional: whole})
 
     assert [(each.id, each.kept_placeholder) for each in changed] == [(provisional, ("#ffffff", "efgh"))]

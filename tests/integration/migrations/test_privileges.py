@@ -12,6 +12,7 @@ from alembic.operations import Operations
 from common.adapters.sql.schema.metadata import METADATA
 from common.adapters.sql.schema.migrate import upgrade
 from migrations import online
+from tests.conftest import require_url
 from tests.support.commands import run_command
 from tests.support.databases import execute, postgres_database, transaction
 from tests.support.old_databases import LAST_OF_1, add_images, upgrade_to
@@ -24,13 +25,20 @@ NEW_TABLES = {"images", "renditions", "deletions", "database_id", "hidden_files"
 SUPABASE_LOCK = 7_240_999
 
 
-@pytest.fixture
-async def roles(postgres_url):
+@pytest.fixture(scope="module")
+def server(settings):
+    server = settings.postgres_url.get_secret_value()
+    require_url("PostgreSQL", server, 5432)
+    return server
+
+
+@pytest.fixture(scope="module")
+async def roles(server):
     """A visitor, and the programs' own account."""
     names = [f"{kind}_{uuid4().hex}" for kind in ("visitor", "app")]
-    await execute(postgres_url, "; ".join(f"CREATE ROLE {name}" for name in names))
+    await execute(server, "; ".join(f"CREATE ROLE {name}" for name in names))
     yield names
-    await execute(postgres_url, f"DROP ROLE {', '.join(names)}")
+    await execute(server, f"DROP ROLE {', '.join(names)}")
 
 
 @asynccontextmanager
@@ -45,9 +53,15 @@ async def open_by_default(server, roles, revision):
         yield url
 
 
+@pytest.fixture(scope="module")
+async def template(server, roles):
+    async with open_by_default(server, roles, LAST_OF_1) as url:
+        yield url
+
+
 @pytest.fixture
-async def url(postgres_url, roles):
-    async with open_by_default(postgres_url, roles, LAST_OF_1) as url:
+async def url(server, template):
+    async with postgres_database(server, template) as url:
         yield url
 
 

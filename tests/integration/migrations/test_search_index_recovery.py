@@ -55,6 +55,21 @@ async def url(server, template):
         yield url
 
 
+@pytest.fixture(scope="module")
+async def migrated_template(server, template):
+    async with postgres_database(server, template) as url:
+        await use_own_schema(url)
+        await migrate(url)
+        yield url
+
+
+@pytest.fixture
+async def migrated(server, migrated_template):
+    async with postgres_database(server, migrated_template) as url:
+        await use_own_schema(url)
+        yield url
+
+
 async def value(url, statement):
     async with transaction(url) as session:
         return await session.fetchval(statement)
@@ -127,37 +142,37 @@ async def test_index_is_built_once_the_server_allows_the_extension(url):
     await assert_indexed(url)
 
 
-async def test_invalid_index_is_rebuilt_while_writes_go_on(url):
+async def test_invalid_index_is_rebuilt_while_writes_go_on(migrated):
     builds = (
         "SELECT count(*) FROM pg_stat_progress_create_index "
         "WHERE datname = current_database() AND current_locker_pid > 0"
     )
 
     async def waits_or_ended():
-        return running.done() or await value(url, builds)
+        return running.done() or await value(migrated, builds)
 
-    await migrate(url)
-    await execute(url, "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'image_trigrams'::regclass")
-    async with transaction(url) as old_snapshot:
+    await execute(migrated, "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'image_trigrams'::regclass")
+    async with transaction(migrated) as old_snapshot:
         await old_snapshot.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-        running = asyncio.create_task(migrate(url))
+        running = asyncio.create_task(migrate(migrated))
         await eventually(waits_or_ended, "the build")
-        await execute(url, "SET lock_timeout = '20s'; UPDATE images SET filename = 'new.png'")
+        await execute(migrated, "SET lock_timeout = '20s'; UPDATE images SET filename = 'new.png'")
         assert not running.done()
     await running
-    await assert_indexed(url)
+    await assert_indexed(migrated)
 
 
-async def test_role_that_cannot_build_the_index_still_migrates(url):
+async def test_role_that_cannot_build_the_index_still_migrates(migrated):
     role = f"test_{uuid4().hex}"
-    await migrate(url)
-    await execute(url, f"DROP INDEX image_trigrams; CREATE ROLE {role} IN ROLE pg_read_all_data, pg_write_all_data")
+    await execute(
+        migrated, f"DROP INDEX image_trigrams; CREATE ROLE {role} IN ROLE pg_read_all_data, pg_write_all_data"
+    )
     try:
-        await migrate(f"{url}{'&' if '?' in url else '?'}role={role}")
+        await migrate(f"{migrated}{'&' if '?' in migrated else '?'}role={role}")
     finally:
-        await execute(url, f"DROP ROLE {role}")
-    assert not await value(url, IS_INDEXED)
-    async with opened(url) as store:
+        await execute(migrated, f"DROP ROLE {role}")
+    assert not await value(migrated, IS_INDEXED)
+    async with opened(migrated) as store:
         assert not await store.ports["upkeep"].has_search_index()
 
 
@@ -174,12 +189,11 @@ def test_doctor_names_a_missing_index_until_sqlite_is_migrated(tmp_path):
     assert (before.level, "no search index" in before.detail) == (Grade.WARNING, True)
 
 
-async def test_whole_dump_restores_with_its_index_into_an_empty_database(server, url, tmp_path):
+async def test_whole_dump_restores_with_its_index_into_an_empty_database(server, migrated, tmp_path):
     """scripts/restore relies on this."""
-    await migrate(url)
     async with postgres_database(server) as target:
         for program, *arguments in (
-            ("pg_dump", "--format=custom", "--file=dump", url),
+            ("pg_dump", "--format=custom", "--file=dump", migrated),
             ("pg_restore", "--single-transaction", f"--dbname={target}", "dump"),
         ):
             await asyncio.to_thread(subprocess.run, [service_program(program), *arguments], cwd=tmp_path, check=True)
