@@ -4,10 +4,12 @@ import os
 import shutil
 import subprocess
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from common.adapters.sql.schema.migrate import upgrade
+from tests.support.databases import TEMPLATES
 from tests.support.polling import wait_until
 from tests.support.programs import service_program
 from tests.support.sockets import free_port
@@ -32,13 +34,13 @@ class Server:
         return self.run("psql", "-XAtc", query, self.url)
 
     @contextmanager
-    def running(self, *settings):
+    def running(self, *settings, shutdown="immediate"):
         options = f"-h 127.0.0.1 -p {self.port} -k '' -F" + "".join(f" -c {each}" for each in settings)
         self.run("pg_ctl", "start", "-D", self.folder, "-l", self.folder / "log", "-o", options)
         try:
             yield
         finally:
-            self.run("pg_ctl", "stop", "-D", self.folder, "-m", "immediate")
+            self.run("pg_ctl", "stop", "-D", self.folder, "-m", shutdown)
 
     def part_from(self, primary):
         """Promotes this replica once it has caught up.
@@ -51,20 +53,52 @@ class Server:
 
 
 @contextmanager
+def _data_folder():
+    """Yields a path at which the server's user can make its folder."""
+    with TemporaryDirectory() as folder:
+        if USER:
+            shutil.chown(folder, USER)
+        yield Path(folder, "primary")
+
+
+def _initialize(server):
+    server.run(
+        "initdb", "-D", server.folder, "-U", "test", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C"
+    )
+    with server.running(shutdown="fast"):
+        upgrade(server.url)
+
+
+@cache
+def _template_folder():
+    """Returns the folder of a migrated server that has stopped."""
+    server = Server(TEMPLATES.enter_context(_data_folder()))
+    _initialize(server)
+    return server.folder
+
+
+@contextmanager
 def own_server(*settings):
     """Yields a server whose database is migrated.
 
     Each setting is `name=value`.
+
+    Its folder is a copy, which is quicker than the migrations. So all these servers have the same system identifier.
     """
-    with TemporaryDirectory() as folder:
-        if USER:
-            shutil.chown(folder, USER)
-        server = Server(Path(folder, "primary"))
-        server.run(
-            "initdb", "-D", server.folder, "-U", "test", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C"
-        )
+    with _data_folder() as folder:
+        subprocess.run(["cp", "-pR", _template_folder(), folder], check=True)
+        server = Server(folder)
         with server.running(*settings):
-            upgrade(server.url)
+            yield server
+
+
+@contextmanager
+def unrelated_server():
+    """Yields a migrated server that has a system identifier of its own."""
+    with _data_folder() as folder:
+        server = Server(folder)
+        _initialize(server)
+        with server.running():
             yield server
 
 

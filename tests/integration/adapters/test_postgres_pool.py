@@ -28,7 +28,7 @@ from tests.support.databases import execute, opened, patient
 from tests.support.deliveries import until
 from tests.support.polling import eventually
 from tests.support.programs import run_privileged
-from tests.support.replicas import replicated_database
+from tests.support.replicas import own_server
 from tests.support.silent_addresses import drop_incoming_packets
 
 HOUR = timedelta(hours=1)
@@ -175,7 +175,7 @@ def test_the_keepalive_time_of_the_servers_host_is_no_choice():
         os.unshare(os.CLONE_NEWNET)
         start_loopback()
         Path("/proc/sys/net/ipv4/tcp_keepalive_time").write_text("600")
-        with replicated_database() as (server, _):
+        with own_server() as server:
             assert server.ask("SHOW tcp_keepalives_idle") == "600"
             return asyncio.run(keepalives_at(server.url))
 

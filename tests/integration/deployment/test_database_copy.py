@@ -20,13 +20,12 @@ from common.usecases import guard_database
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.free_results import delete_expired_results
 from common.usecases.mark_store import check_store_at_start, claim_store, is_marker
-from common.wiring import migrate, open_ports
+from common.wiring import open_ports
 from gateway.images.delete_image import delete_image
-from tests.conftest import require_url
 from tests.support.builders import image as built
 from tests.support.databases import execute, postgres_database
 from tests.support.polling import eventually
-from tests.support.replicas import own_server, replicated_database
+from tests.support.replicas import own_server, replicated_database, unrelated_server
 from tests.support.world import ADMIN, World
 from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.expire_images import empty_trash, expire_images
@@ -63,22 +62,9 @@ async def deletes_objects(ports):
     return not await objects(ports)
 
 
-@pytest.fixture(scope="module")
-def migrated(settings):
-    """A database on which no program has run."""
-    server = settings.postgres_url.get_secret_value()
-    require_url("PostgreSQL", server, 5432)
-    with asyncio.Runner() as runner:
-        database = postgres_database(server)
-        url = runner.run(database.__aenter__())
-        migrate(load(postgres_url=url))
-        yield url
-        runner.run(database.__aexit__(None, None, None))
-
-
 @pytest.fixture
-async def production(postgres_url, migrated, tmp_path):
-    async with postgres_database(postgres_url, copy_of=migrated) as url:
+async def production(postgres_url, postgres_template, tmp_path):
+    async with postgres_database(postgres_url, copy_of=postgres_template) as url:
         async with started(url, tmp_path) as ports:
             await add_image(ports, IMAGE)
         yield url
@@ -226,13 +212,19 @@ def server():
 
 
 @pytest.fixture
+def another_server():
+    with unrelated_server() as running:
+        yield running
+
+
+@pytest.fixture
 def replicated():
     with replicated_database() as servers:
         yield servers
 
 
 @pytest.mark.slow
-async def test_a_promoted_standby_needs_no_claim_and_another_server_does(replicated, server, tmp_path):
+async def test_a_promoted_standby_needs_no_claim_and_another_server_does(replicated, another_server, tmp_path):
     primary, replica = replicated
     async with started(primary.url, tmp_path):
         pass
@@ -243,8 +235,8 @@ async def test_a_promoted_standby_needs_no_claim_and_another_server_does(replica
     # On both servers, the database has the same OID.
     dump = primary.run("pg_dump", "--data-only", "--inserts", "--table=database_id", primary.url)
     [row] = [line for line in dump.splitlines() if line.startswith("INSERT")]
-    server.ask(row)
-    async with started(server.url, tmp_path) as ports:
+    another_server.ask(row)
+    async with started(another_server.url, tmp_path) as ports:
         assert not await deletes_objects(ports)
 
 
