@@ -24,9 +24,10 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
+from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.sockets import Server, proxy_to
-from tests.support.stack import PROGRAM, Stack
+from tests.support.stack import PROGRAM
 from tests.support.stores import SqlStores
 from tests.support.tls_servers import TlsServers, running_tls_servers
 
@@ -186,7 +187,7 @@ async def test_a_picture_goes_all_the_way_over_tls(
         "KEYCLOAK_PUBLIC_URL": settings.issuer.partition("/realms")[0],
     }
     assert (await run(environment, "migrate")) == (0, "The database is up to date.\n")
-    stack = Stack(tmp_path, environment, settings.issuer)
+    stack = ForkedStack(tmp_path, environment, settings.issuer)
 
     def there_and_back() -> bytes:
         stack.start()

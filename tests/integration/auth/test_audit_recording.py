@@ -18,8 +18,9 @@ from common.adapters.disk_reserve import AMPLE_SECONDS
 from common.adapters.sql.accounts.audit import SqlAuditLog
 from common.domain.accounts.principal import Principal, pseudonym
 from common.ports import Stores
-from common.wiring import migrate, open_ports
+from common.wiring import open_ports
 from tests.support.commands import run_command
+from tests.support.databases import sqlite_database
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.fake_cloud import API, BLUE, LOGIN, RED, cloud, same_second, signed  # noqa: F401 - a fixture
 from tests.support.gateway import ADMIN, ALICE, BOB, unavailable
@@ -123,7 +124,7 @@ def entries(monkeypatch):
 @asynccontextmanager
 async def site_in(folder, entries):
     settings = folder_settings(folder)
-    await asyncio.to_thread(migrate, settings)
+    sqlite_database(folder)
     async with open_ports(settings) as ports:
         real = {name: getattr(ports, name) for name in (*(each.name for each in fields(Stores)), "blobs")}
         async with cloud(ports=real | {"web": SimpleNamespace(check=lambda _: None)}) as shop:

@@ -1,11 +1,10 @@
 """`doctor` has a line for each origin."""
 
-import asyncio
 import json
 
 from cli.embedded.settings import embedded_settings
 from cli.server.doctor.command import run_doctor
-from common.wiring import migrate
+from tests.support.databases import sqlite_database
 
 
 async def test_doctor_fails_for_a_missing_folder(tmp_path, capsys):
@@ -13,7 +12,7 @@ async def test_doctor_fails_for_a_missing_folder(tmp_path, capsys):
     settings = embedded_settings(
         data=tmp_path / "data", sources={"here": tmp_path, "gone": tmp_path / "gone", "uploads": None}
     )
-    await asyncio.to_thread(migrate, settings)
+    sqlite_database(tmp_path / "data")
 
     assert not await run_doctor(settings, as_json=True)
 

@@ -9,11 +9,14 @@ import pytest
 from cli.embedded.settings import embedded_settings
 from cli.server.gateway import GIL_SWITCH_SECONDS
 from cli.server.standalone import run_standalone
+from tests.support.databases import sqlite_database
 from tests.support.sockets import free_port
 
 
 @pytest.mark.slow
 async def test_threads_delay_the_event_loop_no_longer_than_in_a_gateway(tmp_path: Path) -> None:
+    sqlite_database(tmp_path)
+
     with patch("sys.setswitchinterval") as set_interval:
         await run_standalone(embedded_settings(free_port(), tmp_path), [], tmp_path, None, asyncio.Event(), once=True)
 

@@ -14,6 +14,7 @@ from common.domain.accounts.ticket import Ticket
 from common.domain.ids import uuid7
 from common.errors import Unauthorized
 from common.wiring import open_dev_issuer
+from tests.support.databases import sqlite_database
 from tests.support.webhooks import webhook
 
 
@@ -49,6 +50,7 @@ def test_a_key_is_added_to_a_new_folder_listed_and_revoked(tmp_path):
 
 
 def test_revoking_a_key_names_its_webhooks_and_tickets(tmp_path):
+    sqlite_database(tmp_path)
     key_hash = hash_of(keys(tmp_path, "add", "backend", "--account", "alice").strip())
 
     def ticket(hours=1, **changes):

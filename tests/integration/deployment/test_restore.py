@@ -28,7 +28,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.usecases.list_set_aside import list_set_aside
 from common.usecases.mark_store import MARKERS, claim_store
-from common.wiring import migrate, open_ports
+from common.wiring import open_ports
 from gateway.images.delete_image import delete_image
 from gateway.images.fetch_content import find_content, opened
 from tests.support.broker import Broker, open_broker
@@ -138,9 +138,9 @@ def _run(*command: str) -> None:
 
 @pytest.fixture
 async def installation(
-    tmp_path: Path, settings: Settings, postgres_url: str, rabbitmq_url: str, redis_url: str
+    tmp_path: Path, settings: Settings, postgres_url: str, postgres_template: str, rabbitmq_url: str, redis_url: str
 ) -> AsyncIterator[Installation]:
-    async with postgres_database(postgres_url) as database, open_broker(rabbitmq_url) as broker:
+    async with postgres_database(postgres_url, postgres_template) as database, open_broker(rabbitmq_url) as broker:
         own = load(
             postgres_url=database,
             rabbitmq_url=broker.url,
@@ -152,7 +152,6 @@ async def installation(
             dispatch_interval_seconds=0.1,
             sweep_interval_seconds=1,
         )
-        await asyncio.to_thread(migrate, own)
         installation = Installation(tmp_path, own, broker)
         await installation.flush()
         yield installation

@@ -26,6 +26,7 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from tests.conftest import require_services
 from tests.support.databases import execute
+from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.service_accounts import (
     PASSWORD,
@@ -34,7 +35,6 @@ from tests.support.service_accounts import (
     make_redis_user,
     make_roles,
 )
-from tests.support.stack import Stack
 
 pytestmark = pytest.mark.slow
 
@@ -70,7 +70,7 @@ def made(settings: Settings) -> Iterator[Installation]:
 
 def test_the_programs_can_do_all_their_work(made: Installation, settings: Settings, tmp_path: Path) -> None:
     with Redis.from_url(settings.redis_url.get_secret_value(), decode_responses=True) as redis:
-        stack = Stack(tmp_path, made.programs, settings.issuer)
+        stack = ForkedStack(tmp_path, made.programs, settings.issuer)
         try:
             stack.start()
             user = stack.as_user()

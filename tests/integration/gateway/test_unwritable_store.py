@@ -1,6 +1,5 @@
 """The readiness of one server that can read its store, but not write to it."""
 
-import asyncio
 import errno
 import shutil
 from contextlib import asynccontextmanager
@@ -12,8 +11,9 @@ from common.config.settings import Settings
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
-from common.wiring import migrate, open_ports
+from common.wiring import open_ports
 from tests.contract.scripted_s3 import DONE, s3_error
+from tests.support.databases import sqlite_database
 from tests.support.sockets import Server, request_line
 
 
@@ -25,7 +25,7 @@ def awaited_trials(monkeypatch):
 @asynccontextmanager
 async def server_ports(folder, **options):
     settings = Settings(mode="server", data_dir=folder, **options)
-    await asyncio.to_thread(migrate, settings)
+    sqlite_database(folder)
     async with open_ports(settings) as ports:
         yield ports
 

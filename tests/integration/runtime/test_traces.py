@@ -18,10 +18,11 @@ from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable
 from common.ports import Ports
-from common.wiring import migrate, open_ports
+from common.wiring import open_ports
 from gateway.app import create_app
 from gateway.uploads import store_upload
 from tests.e2e.conftest import own_services
+from tests.support.databases import sqlite_database
 from tests.support.fakes import FakeTokenVerifier
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
@@ -41,14 +42,11 @@ CLIENTS_SPAN = "b7ad6b7169203331"
 def running(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -> Iterator[Settings]:
     often: dict[str, Any] = {"dispatch_interval_seconds": 0.1, "worker_processes": 1, "rate_limit": "off"}
     if request.param == "embedded":
-        made = embedded_settings(data=tmp_path).model_copy(update=often)
-        migrate(made)
-        yield made
+        sqlite_database(tmp_path)
+        yield embedded_settings(data=tmp_path).model_copy(update=often)
         return
-    with own_services(settings, is_migrated=False) as addresses:
-        made = load(**often, **{name.lower(): url for name, url in addresses.items()})
-        migrate(made)
-        yield made
+    with own_services(settings) as addresses:
+        yield load(**often, **{name.lower(): url for name, url in addresses.items()})
 
 
 @asynccontextmanager

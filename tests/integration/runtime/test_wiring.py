@@ -9,7 +9,8 @@ import pytest
 
 from common.config.settings import load
 from common.errors import RateLimited
-from common.wiring import migrate, open_ports
+from common.wiring import open_ports
+from tests.support.databases import sqlite_database
 
 PROGRAM = """
 import asyncio, sys
@@ -84,7 +85,7 @@ SERVICE = {"fastapi", "uvicorn", "PIL", "numpy", "alembic"}
     ],
 )
 def test_a_command_imports_only_what_it_uses(command, unused, tmp_path):
-    migrate(load(mode="embedded", data_dir=tmp_path))
+    sqlite_database(tmp_path)
     arguments = [sys.executable, "-c", COMMAND, *command.split()]
 
     ended = subprocess.run(arguments, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
