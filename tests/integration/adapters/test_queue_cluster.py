@@ -17,6 +17,7 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable
+from tests.conftest import require_url
 from tests.support.broker import open_broker
 from tests.support.polling import eventually
 from tests.support.silent_addresses import give_addresses, silent_address
@@ -28,6 +29,16 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 async def url(rabbitmq_url):
     async with open_broker(rabbitmq_url) as broker:
+        await check(broker.url)
+        yield broker.url
+
+
+@pytest.fixture(scope="module")
+async def shared_url(settings):
+    """For the tests that only connect."""
+    server = settings.rabbitmq_url.get_secret_value()
+    require_url("RabbitMQ", server, 5672)
+    async with open_broker(server) as broker:
         await check(broker.url)
         yield broker.url
 
@@ -124,25 +135,25 @@ async def publish_eventually(queue):
     await eventually(is_published, "a confirmation", 60)
 
 
-async def test_a_silent_host_hides_no_other(url):
+async def test_a_silent_host_hides_no_other(shared_url):
     with silent_address() as port:
-        await check(f"{at(url, f'127.0.0.1:{port}')};{url}")
+        await check(f"{at(shared_url, f'127.0.0.1:{port}')};{shared_url}")
 
 
-async def test_a_silent_address_of_a_name_hides_no_other(url, monkeypatch):
+async def test_a_silent_address_of_a_name_hides_no_other(shared_url, monkeypatch):
     give_addresses(monkeypatch, "cluster.test", "127.0.0.2", "127.0.0.1")
-    async with Node(url) as node:
+    async with Node(shared_url) as node:
         with silent_address("127.0.0.2", int(node.address.partition(":")[2])) as port:
-            await check(at(url, f"cluster.test:{port}"))
+            await check(at(shared_url, f"cluster.test:{port}"))
 
 
-async def test_a_stopped_node_hides_no_wrong_setting(url):
-    assert "virtual host" in await refusal(check(f"amqp://127.0.0.1:{free_port()};{url}-missing"))
+async def test_a_stopped_node_hides_no_wrong_setting(shared_url):
+    assert "virtual host" in await refusal(check(f"amqp://127.0.0.1:{free_port()};{shared_url}-missing"))
 
 
-def test_happy_eyeballs_parameters_are_accepted_on_uvloop(url):
+def test_happy_eyeballs_parameters_are_accepted_on_uvloop(shared_url):
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        runner.run(check(f"{url}?happy_eyeballs_delay=0.25&interleave=1"))
+        runner.run(check(f"{shared_url}?happy_eyeballs_delay=0.25&interleave=1"))
 
 
 @pytest.mark.parametrize("still_serves", [(), ("Connection.",)], ids=["nothing", "logins"])

@@ -8,9 +8,11 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
+from common.config.settings import Settings
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable, WrongConfiguration
+from tests.conftest import require_url
 from tests.support.broker import Broker, open_broker
 
 QUEUES = ("images.high", "images.normal", "images.low")
@@ -29,18 +31,27 @@ async def queue(broker: Broker) -> AsyncIterator[RabbitMqQueue]:
     await queue.close()
 
 
-async def test_exchanges_queues_and_bindings_are_there_after_the_first_use(
-    broker: Broker, queue: RabbitMqQueue
-) -> None:
-    # when
-    await queue.check()
-    # then
-    exchanges: dict[str, Any] = {exchange["name"]: exchange for exchange in await broker.ask("GET", "exchanges/{}")}
+@pytest.fixture(scope="module")
+async def used_broker(settings: Settings) -> AsyncIterator[Broker]:
+    """A virtual host after its first use, for the tests that only look at it."""
+    url = settings.rabbitmq_url.get_secret_value()
+    require_url("RabbitMQ", url, 5672)
+    async with open_broker(url) as broker:
+        queue = RabbitMqQueue(broker.url, 10)
+        await queue.check()
+        await queue.close()
+        yield broker
+
+
+async def test_exchanges_queues_and_bindings_are_there_after_the_first_use(used_broker: Broker) -> None:
+    exchanges: dict[str, Any] = {
+        exchange["name"]: exchange for exchange in await used_broker.ask("GET", "exchanges/{}")
+    }
     assert (exchanges["images"]["type"], exchanges["images"]["durable"]) == ("direct", True)
     assert (exchanges["images.dlx"]["type"], exchanges["images.dlx"]["durable"]) == ("fanout", True)
     bindings = {
         (binding["source"], binding["routing_key"], binding["destination"])
-        for binding in await broker.ask("GET", "bindings/{}")
+        for binding in await used_broker.ask("GET", "bindings/{}")
         if binding["source"]
     }
     assert bindings == {
@@ -52,13 +63,8 @@ async def test_exchanges_queues_and_bindings_are_there_after_the_first_use(
 
 
 @pytest.mark.parametrize("name", QUEUES)
-async def test_a_job_queue_is_a_quorum_queue_that_loses_no_dead_letter(
-    broker: Broker, queue: RabbitMqQueue, name: str
-) -> None:
-    # when
-    await queue.check()
-    # then
-    declared = await broker.ask("GET", f"queues/{{}}/{name}")
+async def test_a_job_queue_is_a_quorum_queue_that_loses_no_dead_letter(used_broker: Broker, name: str) -> None:
+    declared = await used_broker.ask("GET", f"queues/{{}}/{name}")
     assert declared["durable"] is True
     assert declared["arguments"].pop("x-delivery-limit") >= 20
     assert declared["arguments"] == {
@@ -69,9 +75,8 @@ async def test_a_job_queue_is_a_quorum_queue_that_loses_no_dead_letter(
     }
 
 
-async def test_the_dead_letters_are_kept_in_a_quorum_queue(broker: Broker, queue: RabbitMqQueue) -> None:
-    await queue.check()
-    declared = await broker.ask("GET", "queues/{}/images.dead")
+async def test_the_dead_letters_are_kept_in_a_quorum_queue(used_broker: Broker) -> None:
+    declared = await used_broker.ask("GET", "queues/{}/images.dead")
     assert declared["durable"] is True
     assert declared["arguments"]["x-queue-type"] == "quorum"
 

@@ -19,7 +19,7 @@ FORM = urlencode(
 )
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 async def server() -> AsyncIterator[Server]:
     async with serving(mode="embedded", cors_origins=["*", "https://app.example.com"]) as server:
         yield server

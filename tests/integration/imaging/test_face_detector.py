@@ -29,6 +29,12 @@ def detector():
     return Detector(folder)
 
 
+@pytest.fixture(scope="module")
+async def pool(detector):
+    async with RenderPool(Settings(worker_processes=1)) as pool:
+        yield pool
+
+
 def _two_people():
     """The larger face is about 90 pixels wide, and its middle is at 380, 140."""
     person = Image.new("RGB", (100, 100), "silver")
@@ -82,10 +88,9 @@ def test_a_file_that_is_not_the_published_one_is_not_run(tmp_path):
 
 
 @pytest.mark.slow
-async def test_it_zooms_in_the_sandbox(detector, tmp_path):
+async def test_it_zooms_in_the_sandbox(pool, tmp_path):
     (tmp_path / "source").write_bytes(jpeg(_two_people()))
-    async with RenderPool(Settings(worker_processes=1)) as pool:
-        await pool.render(tmp_path / "source", tmp_path / "out", parse("resize:90x90:fill:face:1|format:png"), "owner")
+    await pool.render(tmp_path / "source", tmp_path / "out", parse("resize:90x90:fill:face:1|format:png"), "owner")
 
     with Image.open(tmp_path / "out") as avatar:
         assert is_near([avatar.getpixel((x, 55)) for x in (20, 70)], [SKIN, SKIN], 12)
@@ -96,7 +101,7 @@ def has_eyes(picture, box):
     return picture.convert("L").crop(box).getextrema()[1] > 225
 
 
-async def test_no_crop_frame_or_watermark_shows_a_hidden_face(detector, tmp_path):
+async def test_no_crop_frame_or_watermark_shows_a_hidden_face(pool, tmp_path):
     people = _two_people()
     source = tmp_path / "source"
     out = tmp_path / "out"
@@ -105,24 +110,22 @@ async def test_no_crop_frame_or_watermark_shows_a_hidden_face(detector, tmp_path
     eyes = (1050, 780, 1110, 805), (1340, 715, 1420, 745)
     assert all(has_eyes(scene, box) for box in eyes)
 
-    async with RenderPool(Settings(worker_processes=1)) as pool:
+    async def rendered(steps, *frames, marks=(), **how):
+        frames[0].save(source, "PNG", save_all=True, append_images=frames[1:])
+        await pool.render(source, out, parse(steps), "owner", marks, **how)
+        return Image.open(BytesIO(out.read_bytes()))
 
-        async def rendered(steps, *frames, marks=(), **how):
-            frames[0].save(source, "PNG", save_all=True, append_images=frames[1:])
-            await pool.render(source, out, parse(steps), "owner", marks, **how)
-            return Image.open(BytesIO(out.read_bytes()))
+    whole = await rendered("redact:faces", scene, is_quick=True, optimizations=Optimizations.ORIGINAL)
+    assert not any(has_eyes(whole, box) for box in eyes)
+    assert whole.convert("RGB").crop((0, 0, 900, 1000)) == scene.crop((0, 0, 900, 1000))
 
-        whole = await rendered("redact:faces", scene, is_quick=True, optimizations=Optimizations.ORIGINAL)
-        assert not any(has_eyes(whole, box) for box in eyes)
-        assert whole.convert("RGB").crop((0, 0, 900, 1000)) == scene.crop((0, 0, 900, 1000))
+    assert not has_eyes(await rendered("crop:30x30+345+115|redact:faces", people), (0, 0, 30, 30))
 
-        assert not has_eyes(await rendered("crop:30x30+345+115|redact:faces", people), (0, 0, 30, 30))
+    moving = await rendered("redact:faces:pixelate", blank := Image.new("RGB", people.size, "silver"), people)
+    moving.seek(1)
+    assert not has_eyes(moving, (0, 0, *people.size))
 
-        moving = await rendered("redact:faces:pixelate", blank := Image.new("RGB", people.size, "silver"), people)
-        moving.seek(1)
-        assert not has_eyes(moving, (0, 0, *people.size))
-
-        people.save(mark := tmp_path / "mark", "PNG")
-        step = f"watermark:{uuid4()}:center:1"
-        marked = [await rendered(each, blank, marks=[mark]) for each in (step, f"{step}:redact")]
-        assert [has_eyes(each, (0, 0, *people.size)) for each in marked] == [True, False]
+    people.save(mark := tmp_path / "mark", "PNG")
+    step = f"watermark:{uuid4()}:center:1"
+    marked = [await rendered(each, blank, marks=[mark]) for each in (step, f"{step}:redact")]
+    assert [has_eyes(each, (0, 0, *people.size)) for each in marked] == [True, False]

@@ -14,7 +14,7 @@ import signal
 import socket
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
@@ -125,7 +125,14 @@ async def test_a_render_process_reaches_no_file_no_network_and_no_process(tmp_pa
     assert pool.is_sandboxed
 
 
-async def test_a_false_response_counts_as_a_crash(tmp_path: Path) -> None:
+@pytest.fixture(scope="module")
+async def lying_pool() -> AsyncIterator[RenderPool]:
+    """Each test is another owner, and so gets a new child."""
+    async with RenderPool(load(worker_processes=1), _respond_falsely) as pool:
+        yield pool
+
+
+async def test_a_false_response_counts_as_a_crash(lying_pool: RenderPool, tmp_path: Path) -> None:
     changes: list[dict[str, object]] = [
         {"content_type": "text/html"},
         {"width": 1 << 40},
@@ -137,25 +144,23 @@ async def test_a_false_response_counts_as_a_crash(tmp_path: Path) -> None:
     source = tmp_path / "source"
     target = tmp_path / "target"
 
-    async with RenderPool(load(worker_processes=1), _respond_falsely) as pool:
-        for response in (*responses, pickle.dumps(RENDERED) + b"\n", b'"' + b"a" * 2 * RESPONSE_BYTES + b'"\n'):
-            source.write_bytes(response)
-            with pytest.raises(RenderInterrupted, match="crashed"):
-                await pool.render(source, target, STEPS, "mallory")
-            assert not target.exists()
+    for response in (*responses, pickle.dumps(RENDERED) + b"\n", b'"' + b"a" * 2 * RESPONSE_BYTES + b'"\n'):
+        source.write_bytes(response)
+        with pytest.raises(RenderInterrupted, match="crashed"):
+            await lying_pool.render(source, target, STEPS, "mallory")
+        assert not target.exists()
 
-        source.write_bytes(b"")
-        await pool.render(source, target, STEPS, "mallory")
+    source.write_bytes(b"")
+    await lying_pool.render(source, target, STEPS, "mallory")
 
 
-async def test_a_refusal_has_only_a_short_and_printable_text(tmp_path: Path) -> None:
+async def test_a_refusal_has_only_a_short_and_printable_text(lying_pool: RenderPool, tmp_path: Path) -> None:
     (tmp_path / "source").write_text(
         json.dumps({"code": "corrupt-image", "detail": "\0\x1b" + "a" * 50_000}) + "\n", "ascii"
     )
 
-    async with RenderPool(load(worker_processes=1), _respond_falsely) as pool:
-        with pytest.raises(PictureRefused) as refused:
-            await pool.render(tmp_path / "source", tmp_path / "target", STEPS, "mallory")
+    with pytest.raises(PictureRefused) as refused:
+        await lying_pool.render(tmp_path / "source", tmp_path / "target", STEPS, "trudy")
 
     assert refused.value.detail == "a" * 998
 

@@ -43,25 +43,36 @@ def _copy_and_spoil(files, text, limits):
     return Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, width=1, height=1)
 
 
-async def test_only_large_results_go_to_disk_and_none_changes_later(tmp_path):
+@pytest.fixture(scope="module")
+async def pool():
+    async with RenderPool(load(worker_processes=1)) as pool:
+        yield pool
+
+
+@pytest.fixture(scope="module")
+async def spoiling_pool():
+    """Each test is another owner, and so gets a new child."""
+    async with RenderPool(load(worker_processes=1), _copy_and_spoil) as pool:
+        yield pool
+
+
+async def test_only_large_results_go_to_disk_and_none_changes_later(spoiling_pool, tmp_path):
     contents = [os.urandom(size) for size in (IN_MEMORY_BYTES, IN_MEMORY_BYTES + 1, 10)]
     small, large, last = targets = [ResultBuffer(lambda: tmp_path / "large") for _ in contents]
 
-    async with RenderPool(load(worker_processes=1), _copy_and_spoil) as pool:
-        for content, target in zip(contents, targets, strict=True):
-            rendered = await pool.render(content[:5], target, STEPS, "mallory", [content[5:]])
-            assert (rendered.size_bytes, rendered.sha256) == (len(content), hashlib.sha256(content).hexdigest())
+    for content, target in zip(contents, targets, strict=True):
+        rendered = await spoiling_pool.render(content[:5], target, STEPS, "mallory", [content[5:]])
+        assert (rendered.size_bytes, rendered.sha256) == (len(content), hashlib.sha256(content).hexdigest())
 
     assert [small.content, large.content.read_bytes(), last.content] == contents
 
 
-async def test_the_wish_for_a_quick_render_reaches_the_render_process():
+async def test_the_wish_for_a_quick_render_reaches_the_render_process(pool):
     usual = ResultBuffer(pytest.fail)
     quick = ResultBuffer(pytest.fail)
 
-    async with RenderPool(load(worker_processes=1)) as pool:
-        await pool.render(photo_jpeg(400, 300), usual, parse("resize:190"), "alice")
-        await pool.render(photo_jpeg(400, 300), quick, parse("resize:190"), "alice", is_quick=True)
+    await pool.render(photo_jpeg(400, 300), usual, parse("resize:190"), "alice")
+    await pool.render(photo_jpeg(400, 300), quick, parse("resize:190"), "alice", is_quick=True)
 
     assert usual.content != quick.content
 
@@ -74,31 +85,27 @@ async def test_an_empty_or_oversized_result_counts_as_a_crash():
 
 
 @on_linux
-async def test_a_render_cannot_change_the_source_or_shared_pixels_of_the_next():
+async def test_a_render_cannot_change_the_source_or_shared_pixels_of_the_next(spoiling_pool):
     source = photo_jpeg(1600, 1200)
     first = ResultBuffer(pytest.fail)
     second = ResultBuffer(pytest.fail)
 
-    async with RenderPool(load(worker_processes=1), _copy_and_spoil) as pool:
-        with await pool.share(source, (1600, 1200), [parse("resize:80"), parse("resize:100")], "mallory") as shared:
-            for target in (first, second):
-                await pool.render(source, target, STEPS, "mallory", shared=shared)
+    with await spoiling_pool.share(source, (1600, 1200), [parse("resize:80"), parse("resize:100")], "trudy") as shared:
+        for target in (first, second):
+            await spoiling_pool.render(source, target, STEPS, "trudy", shared=shared)
 
     assert first.content == second.content
     assert second.content.startswith(source + b"RGB")
 
 
 @pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this Python has no memfd_create, so all files go to disk")
-async def test_only_large_shared_pixels_go_to_disk(tmp_path, monkeypatch):
+async def test_only_large_shared_pixels_go_to_disk(pool, tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     source = photo_jpeg(2000, 1500)
     on_disk = []
 
-    async with RenderPool(load(worker_processes=1)) as pool:
-        for width in (800, 1400):
-            with await pool.share(
-                source, (2000, 1500), [parse("resize:80"), parse(f"resize:{width}")], "alice"
-            ) as shared:
-                on_disk.append(os.fstat(shared.fileno()).st_dev == tmp_path.stat().st_dev)
+    for width in (800, 1400):
+        with await pool.share(source, (2000, 1500), [parse("resize:80"), parse(f"resize:{width}")], "alice") as shared:
+            on_disk.append(os.fstat(shared.fileno()).st_dev == tmp_path.stat().st_dev)
 
     assert on_disk == [False, True]

@@ -4,6 +4,7 @@ import base64
 import io
 import sys
 from importlib.resources import files
+from uuid import uuid4
 
 import pytest
 from PIL import Image
@@ -15,28 +16,40 @@ from common.errors import PictureRefused
 from worker.pool.renderer import RenderPool
 
 
+@pytest.fixture(scope="module")
+async def pool(tmp_path_factory):
+    fonts = tmp_path_factory.mktemp("fonts")
+    (fonts / "black.ttf").write_bytes((files("font_source_sans_pro") / "files/SourceSansPro-Black.ttf").read_bytes())
+    async with RenderPool(Settings(worker_processes=1, fonts_dir=fonts)) as pool:
+        yield pool
+
+
+@pytest.fixture
+def owner():
+    """A new owner gets a new child, which has nothing of earlier tests."""
+    return uuid4().hex
+
+
 def text(attributes, encoding="windows-1252"):
     head = f'<?xml version="1.0" encoding="{encoding}"?><svg width="200" height="100">'
     return f'{head}<text y="50" font-size="40" {attributes}>Café</text></svg>'.encode(encoding)
 
 
-async def test_text_is_drawn_with_own_fonts_and_those_of_the_folder(tmp_path):
-    (tmp_path / "black.ttf").write_bytes((files("font_source_sans_pro") / "files/SourceSansPro-Black.ttf").read_bytes())
+async def test_text_is_drawn_with_own_fonts_and_those_of_the_folder(pool, owner, tmp_path):
     ink = []
-    async with RenderPool(Settings(worker_processes=1, fonts_dir=tmp_path)) as pool:
-        for weight in (400, 700, 900):
-            await pool.render(
-                text(f'font-family="Arial" font-weight="{weight}"'), tmp_path / "out", parse("format:png"), "owner"
-            )
-            with Image.open(tmp_path / "out") as image:
-                ink.append(sum(image.convert("RGBA").getchannel("A").tobytes()))
-        await pool.render(text("", "UTF-16"), tmp_path / "clean", parse("format:svg"), "owner")
+    for weight in (400, 700, 900):
+        await pool.render(
+            text(f'font-family="Arial" font-weight="{weight}"'), tmp_path / "out", parse("format:png"), owner
+        )
+        with Image.open(tmp_path / "out") as image:
+            ink.append(sum(image.convert("RGBA").getchannel("A").tobytes()))
+    await pool.render(text("", "UTF-16"), tmp_path / "clean", parse("format:svg"), owner)
 
     assert 0 < ink[0] < ink[1] < ink[2]
     assert "Café".encode() in (tmp_path / "clean").read_bytes()
 
 
-async def test_css_html_and_pictures_need_no_further_module(tmp_path):
+async def test_css_html_and_pictures_need_no_further_module(pool, owner, tmp_path):
     Image.new("CMYK", (8, 8)).save(jpeg := io.BytesIO(), "JPEG")
     content = (
         '<svg width="30" height="10"><style>:root{--c:color-mix(in lab, red, red)} rect:not(.a){fill:var(--c)}</style>'
@@ -44,8 +57,7 @@ async def test_css_html_and_pictures_need_no_further_module(tmp_path):
         '<rect x="10" width="10" height="10"/><foreignObject x="20" width="10" height="10">'
         '<div xmlns="http://www.w3.org/1999/xhtml" style="background:blue;color:blue">é</div></foreignObject></svg>'
     )
-    async with RenderPool(Settings(worker_processes=1)) as pool:
-        await pool.render(content.encode(), tmp_path / "out", parse("format:png"), "owner")
+    await pool.render(content.encode(), tmp_path / "out", parse("format:png"), owner)
 
     with Image.open(tmp_path / "out") as image:
         assert [image.convert("RGB").getpixel((x, 5)) for x in (5, 15, 25)] == [
@@ -70,28 +82,25 @@ async def test_a_filter_that_needs_too_much_memory_fails_for_good(tmp_path):
     assert refused.value.failure_code is FailureCode.MEMORY_LIMIT
 
 
-async def test_a_render_may_have_a_shorter_time_limit(tmp_path):
+async def test_a_render_may_have_a_shorter_time_limit(pool, owner, tmp_path):
     content = b'<svg width="10" height="10">' + b'<circle r="20" opacity="0.5"/>' * 5000 + b"</svg>"
-    async with RenderPool(Settings(worker_processes=1)) as pool:
-        with pytest.raises(PictureRefused, match=r"more than 0\.2 seconds") as refused:
-            await pool.render(content, tmp_path / "out", parse("resize:2000"), "owner", cpu_seconds=0.2)
-        assert (await pool.render(content, tmp_path / "out", parse("resize:8"), "owner")).width == 8
+    with pytest.raises(PictureRefused, match=r"more than 0\.2 seconds") as refused:
+        await pool.render(content, tmp_path / "out", parse("resize:2000"), owner, cpu_seconds=0.2)
+    assert (await pool.render(content, tmp_path / "out", parse("resize:8"), owner)).width == 8
 
     assert refused.value.failure_code is FailureCode.TIME_LIMIT
 
 
 @pytest.mark.slow
-async def test_the_step_text_reads_fonts_in_the_sandbox(tmp_path):
-    (tmp_path / "black.ttf").write_bytes((files("font_source_sans_pro") / "files/SourceSansPro-Black.ttf").read_bytes())
+async def test_the_step_text_reads_fonts_in_the_sandbox(pool, owner, tmp_path):
     blank = b'<svg width="200" height="100"/>'
     ink = []
-    async with RenderPool(Settings(worker_processes=1, fonts_dir=tmp_path)) as pool:
-        for font in ("Unknown", "Source Sans Pro Black"):
-            await pool.render(blank, tmp_path / "out", parse(f'text:Café:size=40:font="{font}"'), "owner")
-            with Image.open(tmp_path / "out") as image:
-                ink.append(sum(image.convert("RGBA").getchannel("A").tobytes()))
-        with pytest.raises(PictureRefused, match=r"U\+10FFFD") as raised:
-            await pool.render(blank, tmp_path / "out", parse("text:\U0010fffd"), "owner")
+    for font in ("Unknown", "Source Sans Pro Black"):
+        await pool.render(blank, tmp_path / "out", parse(f'text:Café:size=40:font="{font}"'), owner)
+        with Image.open(tmp_path / "out") as image:
+            ink.append(sum(image.convert("RGBA").getchannel("A").tobytes()))
+    with pytest.raises(PictureRefused, match=r"U\+10FFFD") as raised:
+        await pool.render(blank, tmp_path / "out", parse("text:\U0010fffd"), owner)
 
     assert 0 < ink[0] < ink[1]
     assert (raised.value.failure_code, raised.value.lacking) == ("missing-font", "fonts")
