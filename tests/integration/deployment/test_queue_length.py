@@ -100,6 +100,8 @@ async def test_it_follows_the_backlog(broker: Broker) -> None:
         for number in range(45):
             await queue.publish(JobMessage(job_id=uuid7(), request_id="r"), list(Priority)[number % 3])
         await reads(45, 45, 0, 3)
+        _, of_one_queue, _ = await said(where, "--queues", "^images.low$")
+        assert of_one_queue.endswith("length 15 (15 ready, 0 unacked)  replicas 1\n")
 
         # then what a worker has in hand counts
         async with aclosing(queue.deliveries(12)) as deliveries:
@@ -115,34 +117,6 @@ async def test_it_follows_the_backlog(broker: Broker) -> None:
             await reads(0, 0, 0, 1)
     finally:
         await queue.close()
-
-
-async def test_it_asks_for_one_worker_a_so_many_messages(broker: Broker) -> None:
-    # given
-    async with await aio_pika.connect(broker.url) as connection, connection.channel() as channel:
-        await channel.declare_queue("images.low", durable=True)
-        await asyncio.gather(
-            *(channel.default_exchange.publish(aio_pika.Message(b"x"), "images.low") for _ in range(241))
-        )
-
-    async def replicas(*options: str) -> tuple[str, ...]:
-        _, out, _ = await said(address(broker.url), *options)
-        line = LINE.fullmatch(out)
-        assert line, out
-        return line[1], line[4]
-
-    async def is_counted() -> bool:
-        return (await replicas())[0] == "241"
-
-    await counted(is_counted, "the messages to be counted")
-
-    # then
-    assert await replicas("--value", "20") == ("241", "10")
-    assert await replicas("--value", "20", "--max", "30") == ("241", "13")
-    assert await replicas("--value", "2") == ("241", "10")
-    assert await replicas("--value", "100") == ("241", "3")
-    assert await replicas("--value", "500", "--min", "2") == ("241", "2")
-    assert await replicas("--queues", "^images.dead$") == ("0", "1")
 
 
 async def test_it_says_in_a_line_why_there_is_no_number(broker: Broker) -> None:
@@ -172,6 +146,26 @@ async def answering(port: int, response: dict[str, object]) -> asyncio.Server:
         writer.close()
 
     return await asyncio.start_server(serve, "127.0.0.1", port)
+
+
+@pytest.mark.parametrize(
+    ("messages", "options", "replicas"),
+    [
+        (241, "--value 20", 10),
+        (241, "--value 20 --max 30", 13),
+        (241, "--value 2", 10),
+        (241, "--value 100", 3),
+        (241, "--value 500 --min 2", 2),
+        (0, "", 1),
+    ],
+)
+async def test_it_asks_for_one_worker_a_so_many_messages(messages: int, options: str, replicas: int) -> None:
+    port = free_port()
+
+    async with await answering(port, {"page_count": 1, "items": [{"messages": messages}]}):
+        _, out, _ = await said(f"http://127.0.0.1:{port}/", *options.split())
+
+    assert out.endswith(f"length {messages} (0 ready, 0 unacked)  replicas {replicas}\n")
 
 
 async def test_watching_waits_for_the_broker_to_come_back() -> None:

@@ -35,7 +35,7 @@ def test_a_gateway_with_keys_needs_no_identity_provider(down, keys, is_ready):
 
     with HTTPServer(("127.0.0.1", 0), Gateway) as server, HTTPServer(("127.0.0.1", 0), Gateway) as metrics:
         for each in (server, metrics):
-            threading.Thread(target=each.serve_forever, daemon=True).start()
+            threading.Thread(target=each.serve_forever, args=[0.01], daemon=True).start()
         ports = {"3000": server.server_port, "3090": metrics.server_port}
         probe = re.sub("3000|3090", lambda port: str(ports[port[0]]), PROBE)
         ended = subprocess.run(

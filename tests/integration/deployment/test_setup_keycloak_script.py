@@ -28,7 +28,8 @@ esac
 
 
 def run(tmp_path, states=("healthy",), script=SCRIPT, **environment):
-    for name, text in (("python3", 'echo "$KEYCLOAK_ADMIN_PASSWORD to $KEYCLOAK_URL"'), ("docker", DOCKER)):
+    mocks = {"python3": 'echo "$KEYCLOAK_ADMIN_PASSWORD to $KEYCLOAK_URL"', "docker": DOCKER, "sleep": "true"}
+    for name, text in mocks.items():
         (tmp_path / name).write_text(f"#!/bin/sh\ncd '{tmp_path}'\n{text}\n")
         (tmp_path / name).chmod(0o755)
     (tmp_path / "states").write_text("".join(f"{state}\n" for state in states))
