@@ -37,6 +37,8 @@ pytestmark = pytest.mark.slow
 
 HOLD = timedelta(minutes=1)
 QUICKLY = 0.05
+# For the sender's own rules. tests/contract/test_webhooks.py compares the databases.
+on_sqlite = pytest.mark.parametrize("url", ["sqlite"], indirect=True)
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
@@ -131,6 +133,7 @@ async def test_an_invalidation_arrives_with_the_tag_of_its_path(store: SqlStores
     assert receiver.received[0].verified(SECRET)["data"] == {"id": None, "tags": [tag]}
 
 
+@on_sqlite
 async def test_a_failed_delivery_is_repeated_with_the_same_id(store: SqlStores) -> None:
     receiver = Receiver([500, 302])
     async with Server(receiver) as server, working(store):
@@ -192,6 +195,7 @@ async def test_two_workers_send_each_event_once(url: str, store: SqlStores) -> N
     assert sorted(image for _, image in receiver.told) == [str(image.id) for image in images]
 
 
+@on_sqlite
 async def test_a_receiver_that_hangs_delays_no_other(store: SqlStores, monkeypatch: pytest.MonkeyPatch) -> None:
     # Fewer places than the hanging receiver could take.
     monkeypatch.setattr("worker.webhooks.deliver_webhooks.AT_ONCE", 4)
@@ -212,6 +216,7 @@ async def _is_called(server: Server) -> bool:
     return server.connections > 1
 
 
+@on_sqlite
 async def test_a_receiver_that_returns_410_is_never_called_again(store: SqlStores) -> None:
     receiver = Receiver([410])
     async with Server(receiver) as server, working(store):
@@ -229,6 +234,7 @@ async def _disabled(store: SqlStores, webhook_id: UUID) -> Webhook | None:
     return None if found is None or found.enabled else found
 
 
+@on_sqlite
 async def test_an_address_in_this_network_is_not_called(store: SqlStores) -> None:
     receiver = Receiver()
     async with Server(receiver) as server, working(store):
@@ -239,6 +245,7 @@ async def test_an_address_in_this_network_is_not_called(store: SqlStores) -> Non
     assert receiver.received == []
 
 
+@on_sqlite
 async def test_a_sender_pauses_after_a_call_without_a_response(
     store: SqlStores, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -256,6 +263,7 @@ async def test_a_sender_pauses_after_a_call_without_a_response(
     assert sum(each.attempts for each in await store.deliveries(dead.id, None, 100)) <= 1
 
 
+@on_sqlite
 async def test_deliveries_are_kept_as_long_as_events(store: SqlStores) -> None:
     hook = webhook()
     await store.add_webhook(hook, 1)
@@ -272,6 +280,7 @@ async def test_deliveries_are_kept_as_long_as_events(store: SqlStores) -> None:
     assert await chores(timedelta(0)) == 0
 
 
+@on_sqlite
 async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(
     store: SqlStores, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -294,6 +303,7 @@ async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(
             await until(store, hook, DeliveryStatus.DELIVERED)
 
 
+@on_sqlite
 async def test_large_events_of_one_owner_leave_time_for_pictures(
     store: SqlStores, monkeypatch: pytest.MonkeyPatch
 ) -> None:
