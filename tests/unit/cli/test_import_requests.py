@@ -61,6 +61,7 @@ def statuses(outcomes):
     return Counter(outcome.status for outcome in outcomes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line",
     [
@@ -100,6 +101,7 @@ async def test_a_key_or_a_hash_that_is_wrong_fails_only_its_file(run, export):
     assert [each.status for each in outcomes] == ["failed", "imported", "failed", "imported"]
 
 
+@pytest.mark.slow
 async def test_a_file_that_is_named_twice_is_stored_once(run, export):
     async with export([{"key": f"k{n % 101}"} for n in range(103)] + [{"key": "k100"}]) as source:
         outcomes, _ = await run(source)
@@ -164,3 +166,14 @@ async def test_the_upload_has_the_window_and_a_later_one_stays(client, run, expo
     assert (imported["public_from"][:4], imported["public_until"][:4]) == ("2090", "2091")
     assert (again.status, "window" in again.warning) == ("there already", True)
     assert (await client.get(first.image_id))["public_until"][:4] == "2095"
+
+
+async def test_a_picture_that_is_stored_without_its_key_keeps_its_window(client, run, export):
+    hiding = {"first_rendition": "default", "renditions": {"default": "flip"}, "hides": {"default": ["area"]}}
+    window = {"public_from": "2090-01-01T00:00:00Z", "public_until": "2091-01-01T00:00:00Z"}
+    async with export([{"key": "k"} | hiding | window]) as source:
+        await run(source)
+
+    [image] = [each async for each in client.images()]
+    assert image["key"] is None
+    assert (image["public_from"], image["public_until"]) == (window["public_from"], window["public_until"])

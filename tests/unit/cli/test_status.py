@@ -4,11 +4,14 @@ import asyncio
 import json
 from unittest.mock import patch
 
+import pytest
 from typer.testing import CliRunner
 
 from cli.main import app
+from common.adapters.memory import MemoryQueue
 from tests.support.commands import run_command
 from tests.support.databases import opened, sqlite_database
+from tests.support.gateway import unavailable
 from tests.support.image_stores import failed, queued
 from tests.support.reports import a_report, ago
 
@@ -77,6 +80,7 @@ def test_workers_on_one_host_have_different_names(tmp_path):
     assert "worker-1:42" in names
 
 
+@pytest.mark.slow
 def test_an_operator_finds_whose_jobs_wait(tmp_path):
     async def fill():
         async with opened(sqlite_database(tmp_path)) as store:
@@ -92,3 +96,18 @@ def test_an_operator_finds_whose_jobs_wait(tmp_path):
     assert "ends after 1 job" in listed.stderr
     with patch("cli.pictures.jobs.command.sys", **{"stdout.isatty.return_value": True}):
         assert " blog (=Bo�) " in CliRunner().invoke(app, ["jobs", "list", "--data", str(tmp_path)]).stdout
+
+
+def test_status_names_a_broker_that_cannot_be_used(tmp_path):
+    async def fill():
+        async with opened(sqlite_database(tmp_path)) as store:
+            await store.save_report(a_report())
+
+    asyncio.run(fill())
+
+    with patch.object(MemoryQueue, "check", unavailable):
+        printed = run_command("status", "--data", str(tmp_path), "--json").stdout
+
+    summary = json.loads(printed)["summary"]
+    assert summary["text"] == "Keeping up; the broker can't be used"
+    assert summary["advice"] == "`image-processor doctor` says what is wrong with the broker."

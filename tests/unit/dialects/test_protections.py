@@ -252,3 +252,8 @@ def test_faces_stay_hidden_in_another_sources_watermark():
     [mark] = parser("steps=redact:faces", beside).parse("/s/o/a.jpg", "").processing(PHOTO, (LOGO,)).steps
 
     assert mark.hides_faces
+
+
+def test_only_a_signed_zero_turns_off_the_sources_face_parameter():
+    assert steps("face-blur=1", "w=600", is_signed=True).startswith("redact:faces")
+    assert steps("face-blur=1", "w=600&face-blur=0", is_signed=True) == "resize:600"

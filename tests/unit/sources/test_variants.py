@@ -135,6 +135,24 @@ async def test_variant_is_stored_behind_the_response_and_read_by_another_gateway
         assert first.headers["ETag"] == second.headers["ETag"] == f'"{hashlib.sha256(first.content).hexdigest()}"'
 
 
+async def test_a_flush_waits_for_the_variant_that_is_being_stored(monkeypatch):
+    monkeypatch.setattr("gateway.sources.find_variant.FLUSH_SECONDS", 60)
+    async with watched() as world:
+        put = world.blobs.put
+
+        async def late_put(*arguments, **options):
+            await asyncio.sleep(0.2)
+            await put(*arguments, **options)
+
+        await shown(world)
+        await flush(world)
+        with patch.object(world.blobs, "put", late_put):
+            await shown(world, f"{CAT}?w=16")
+            await flush(world)
+
+            assert len(objects(world)) == 2
+
+
 async def test_visitor_gets_the_picture_although_it_cannot_be_stored_or_counted():
     async with watched() as world:
         await shown(world)

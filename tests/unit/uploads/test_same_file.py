@@ -86,3 +86,16 @@ async def test_a_new_rendition_may_not_show_what_all_stored_ones_hide(world):
     hidden = await by_form(world, processing=REDACT, rendition=f"small={REDACT}|resize:30", replace=True)
 
     assert (slug(plain), hidden.status_code) == ((409, "key-taken"), 202)
+
+
+async def test_another_order_of_the_renditions_may_not_uncover_the_path(world):
+    """A path hides what the first rendition hides."""
+    hiding = f"public={REDACT}"
+    plain = "staff=resize:30"
+    old = await world.uploaded(key=KEY, rendition=[hiding, plain])
+
+    response = await by_form(world, rendition=[plain, hiding], replace=True)
+
+    assert slug(response) == (409, "key-taken")
+    assert REDACT in response.json()["detail"]
+    assert (await holder(world))["id"] == str(old)
