@@ -10,6 +10,7 @@ from tests.support.histories.driver import Driver
 from tests.support.histories.promises import check_promises, check_same
 from tests.support.histories.steps import history
 from tests.support.memory_stores import MemoryStores
+from tests.support.repeats import repeats
 
 SEEDS = range(5, 11)
 LENGTH = 120
@@ -24,7 +25,7 @@ async def observed(steps, folder, stores):
 
 
 @pytest.mark.parametrize("images", ["postgres"], indirect=True)
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*SEEDS[:2], *repeats(*SEEDS[2:])])
 async def test_both_databases_show_the_same(images, tmp_path, seed):
     steps = history(seed, LENGTH)
 
@@ -35,6 +36,7 @@ async def test_both_databases_show_the_same(images, tmp_path, seed):
         check_same(steps, await observed(steps, tmp_path, sqlite), found)
 
 
+@pytest.mark.release
 async def test_the_histories_reach_every_state(tmp_path):
     """A driver whose calls are all refused would find no differences either."""
     runs = [await observed(history(seed, LENGTH), tmp_path, MemoryStores()) for seed in SEEDS]

@@ -32,6 +32,7 @@ OVERLOADS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("load", "options", "clients", "max_wait"), OVERLOADS.values(), ids=OVERLOADS)
 @in_virtual_time
 async def test_a_steady_overload_keeps_its_goodput(load, options, clients, max_wait):
@@ -56,6 +57,7 @@ async def test_accounts_with_rare_losses_keep_their_goodput():
     assert service.goodput(began + 60, began + 150)[0] > 0.85
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fetch_seconds", [0.05, 1])
 @in_virtual_time
 async def test_few_originals_are_fetched_for_requests_that_are_shed(fetch_seconds):
@@ -68,6 +70,7 @@ async def test_few_originals_are_fetched_for_requests_that_are_shed(fetch_second
     assert service.fetches < 1.1 * len(service.made)
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_another_account_goes_on_and_new_requests_are_quick_after_a_spike():
     service = Service()

@@ -31,6 +31,7 @@ async def test_visitors_who_leave_starve_no_pool(connections, seconds, load, tim
     assert all(waits)
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_one_accounts_overload_starves_no_pool_of_another():
     service = Service()

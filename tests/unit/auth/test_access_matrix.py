@@ -129,6 +129,7 @@ def address(path: str, image_id: object) -> str:
     return path.replace("{id}", str(image_id)).replace("{name}", "default")
 
 
+@pytest.mark.slow
 def test_there_is_something_to_test() -> None:
     assert ("DELETE", "/api/v1/images/{id}") in of_an_image()
     assert ("HEAD", "/image/{id}") in of_an_image()
@@ -164,6 +165,7 @@ async def test_without_a_token_it_is_401(world: World) -> None:
     assert world.images.rows[image_id].job == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["queued", "completed", "failed"])
 async def test_another_users_image_looks_nonexistent(world: World, calls: list[str], state: str) -> None:
     # given an image of Alice's
@@ -200,6 +202,7 @@ async def test_another_users_image_looks_nonexistent(world: World, calls: list[s
     assert (await world.http.get(f"/status/{theirs}", headers=ALICE)).json()["status"] == state
 
 
+@pytest.mark.slow
 async def test_an_unsupported_method_gets_the_same_response_for_every_id(world: World) -> None:
     theirs = await world.completed()
     nothing = uuid7()
@@ -216,6 +219,7 @@ async def test_an_unsupported_method_gets_the_same_response_for_every_id(world: 
         assert responses[0][0] == 405, (method, path)
 
 
+@pytest.mark.slow
 async def test_the_admin_gets_the_same_response_as_the_owner(world: World) -> None:
     image_id = await world.completed()
 
@@ -280,6 +284,7 @@ FORMS_OF_AN_ID = (
 )
 
 
+@pytest.mark.slow
 async def test_no_way_of_writing_an_id_opens_anothers_image(world: World) -> None:
     theirs = await world.completed()
     before = world.images.rows[theirs].job

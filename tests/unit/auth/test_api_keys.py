@@ -214,6 +214,7 @@ async def test_without_an_issuer_a_token_gets_401():
         await verifier.verify("a.b.c")
 
 
+@pytest.mark.slow
 async def test_without_an_issuer_the_description_offers_only_a_key():
     async with running(mode="server", link_keys="a7" * 32) as world:
         described = (await world.http.get("/openapi.json")).json()

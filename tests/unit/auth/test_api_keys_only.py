@@ -12,6 +12,7 @@ from tests.support.commands import run_command
 from tests.support.gateway import World, unavailable
 
 
+@pytest.mark.slow
 async def test_readiness_the_page_and_the_docs_name_no_issuer(monkeypatch):
     world = World(api_keys_only=True)
     monkeypatch.setattr(world.tokens, "check", unavailable)

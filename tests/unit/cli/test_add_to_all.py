@@ -137,6 +137,7 @@ async def _stored(url: str) -> None:
         await store.add(image(), timedelta(hours=1))
 
 
+@pytest.mark.slow
 def test_the_command_says_what_it_did(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -26,6 +26,7 @@ def audit(tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_a_terminal_gets_no_control_characters(audit):
     with patch("cli.access.audit.sys", **{"stdout.isatty.return_value": True}):
         table = audit().stdout
@@ -37,6 +38,7 @@ def test_a_terminal_gets_no_control_characters(audit):
     assert json.loads(line)["actor"] == OLD.actor
 
 
+@pytest.mark.slow
 def test_options_select_entries(audit):
     for option in (
         "--actor=alice",

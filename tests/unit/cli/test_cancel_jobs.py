@@ -21,6 +21,7 @@ def run(tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_the_printed_command_undoes_only_its_own_batch(run, monkeypatch):
     monkeypatch.setattr("gateway.jobs.cancel_jobs.MAX_JOBS", 1)
     assert "1 job cancelled." in run("jobs cancel --owner 'my shop' --tag Early --yes").stdout
@@ -36,6 +37,7 @@ def test_the_printed_command_undoes_only_its_own_batch(run, monkeypatch):
     assert "2 images queued again." in run("failed retry --code cancelled --yes").stdout
 
 
+@pytest.mark.slow
 def test_an_interrupted_run_has_printed_its_undo(run, monkeypatch):
     monkeypatch.setattr("gateway.jobs.cancel_jobs.MAX_JOBS", 1)
     monkeypatch.setattr("gateway.jobs.cancel_jobs.update_cache", Mock(side_effect=OSError))
@@ -45,6 +47,7 @@ def test_an_interrupted_run_has_printed_its_undo(run, monkeypatch):
     assert run(undo.partition("image-processor ")[2]).stdout == "1 failed job queued again.\n"
 
 
+@pytest.mark.slow
 def test_nothing_is_cancelled_without_consent_or_with_a_bad_filter(run, monkeypatch):
     assert "--yes" in str(run("jobs cancel --owner 'my shop'").exception)
     assert "zone" in run("jobs cancel --owner 'my shop' --yes --since 2027-01-01").output

@@ -216,6 +216,7 @@ async def test_redis_is_checked_before_other_checks_block_the_event_loop(world, 
     assert order == ["responded", "blocked"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bucket", Bucket)
 async def test_a_store_that_lacks_the_files_of_the_rows_fails(world, bucket):
     for status in ImageStatus:
@@ -230,6 +231,7 @@ async def test_a_store_that_lacks_the_files_of_the_rows_fails(world, bucket):
     assert "verify --repair" in found.advice
 
 
+@pytest.mark.slow
 async def test_the_sample_is_small(world):
     for _ in range(60):
         await world.image_in(ImageStatus.COMPLETED)

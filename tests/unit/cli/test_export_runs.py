@@ -165,6 +165,7 @@ def change(library, chance):
         library.add(key, content)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_stopped_runs_lose_nothing_and_finished_runs_are_exact(library, seed):
     chance = random.Random(seed)
@@ -252,6 +253,7 @@ def leaks(library):
     ]
 
 
+@pytest.mark.slow
 @FILTERS
 @pytest.mark.parametrize("rendition", [None, "web"])
 @pytest.mark.parametrize("successor", ["uploaded", "moved"])

@@ -11,6 +11,7 @@ from cli.embedded.settings import embedded_settings, locking_data_folder
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
 
 
+@pytest.mark.slow
 async def test_a_stop_while_waiting_starts_no_service(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -244,6 +244,7 @@ def test_blanks_in_the_report_are_not_searched_from_each_one(blank):
     assert file.getvalue().count("'") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ["https://a.example/a.jpg,{}", 'https://a.example/a.jpg,"{}"', ",{}"])
 def test_a_very_long_cell_is_refused_by_its_limit(tmp_path, row):
     (tmp_path / "list").write_text("url,note\n" + row.format("x" * 4_000_001))

@@ -3,6 +3,7 @@
 from unittest.mock import Mock
 
 import httpx
+import pytest
 
 from cli.moving.importing import url_source
 from cli.moving.importing.columns import ListOptions
@@ -35,6 +36,7 @@ def serving(content):
     return lambda _: httpx.Response(200, content=body())
 
 
+@pytest.mark.slow
 async def test_a_silent_host_is_not_asked_for_every_stored_picture(world, tmp_path, monkeypatch):
     monkeypatch.setattr(url_source, "PAUSES_SECONDS", ())
     urls = [f"{SITE}/{number}.jpg" for number in range(3 * UPLOADS_AT_ONCE)]

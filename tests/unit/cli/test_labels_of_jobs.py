@@ -32,6 +32,7 @@ def labels_in(rows):
     return [{name: row[name] for name in LABELS} for row in rows]
 
 
+@pytest.mark.slow
 def test_failed_renditions_have_the_labels(folder):
     async def fail_both(world, ports):
         stored = await add_with_two_renditions(world, ports)
@@ -48,6 +49,7 @@ def test_failed_renditions_have_the_labels(folder):
     assert labels_in([further]) == [LABELS]
 
 
+@pytest.mark.slow
 def test_waiting_jobs_have_the_labels(folder):
     folder.run(add_with_two_renditions)
 

@@ -42,12 +42,14 @@ def run(stored, tmp_path, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.slow
 def test_empty_values_are_refused(run):
     for rest in ("--owner", "--tag", "--key-prefix", "--since", "--until", ""):
         run(f"renditions remake {rest} ''", 2)
     assert "STEPS is empty" in run("renditions update thumb ''", 2)
 
 
+@pytest.mark.slow
 def test_a_servers_dispatcher_finds_the_job_at_once(run, stored):
     run("renditions add thumb resize:7")
 
@@ -63,6 +65,7 @@ def test_repair_creates_a_lost_bucket(run, tmp_path):
     assert results.is_dir()
 
 
+@pytest.mark.slow
 def test_remove_asks_first(run):
     run("renditions add thumb resize:7")
 
@@ -71,6 +74,7 @@ def test_remove_asks_first(run):
     assert "1 removed" in run("renditions remove thumb --yes")
 
 
+@pytest.mark.slow
 def test_verify_names_a_lost_original(run):
     assert "(owner bob, key a.jpg): the original is missing" in run("verify", 1)
     assert "from a backup" in run("verify --repair", 1)
@@ -87,6 +91,7 @@ def test_images_that_need_no_change_get_no_warning(run):
     assert "Warning" not in run("renditions remove thumb --owner bob") + run("verify --owner bob", 1)
 
 
+@pytest.mark.slow
 def test_add_names_a_redacted_picture(run):
     run("renditions add thumb redact:5x5+1+1")
 

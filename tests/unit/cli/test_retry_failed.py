@@ -97,6 +97,7 @@ async def test_filters_find_the_images_that_match_all_of_them(world: World) -> N
         assert await found(world.ports, expected) == [image.id for image in matching], expected
 
 
+@pytest.mark.slow
 async def test_more_images_than_a_page_holds_are_all_found(world: World) -> None:
     images = [await failed(world) for _ in range(PAGE + 3)]
 

@@ -52,6 +52,7 @@ def test_urls_of_one_shape_are_judged_once(form, monkeypatch):
     assert (report_of(entries, Settings(_env_file=None)).served_by_dialect.total(), len(judged)) == (50, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sources", [{}, SOURCES])
 def test_shapes_change_no_report(sources, monkeypatch):
     chance = random.Random(1)

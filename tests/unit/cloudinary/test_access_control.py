@@ -19,6 +19,7 @@ def anonymous(**edges):
     return json.dumps(rules(**edges))
 
 
+@pytest.mark.slow
 async def test_an_upload_sets_the_window_and_responses_show_it():
     async with cloud() as shop:
         result = await shop.upload(public_id="a", access_control=anonymous(start="2090-01-31 19:00 +0200", end=END))

@@ -146,6 +146,7 @@ async def test_damaged_file_is_refused_but_an_upload_needs_no_worker(monkeypatch
             assert await shop.colour(result["secure_url"]) == "red"
 
 
+@pytest.mark.slow
 async def test_concurrent_uploads_under_one_public_id_get_different_versions():
     async with cloud() as shop:
         results = await asyncio.gather(shop.upload(RED, public_id="a"), shop.upload(BLUE, public_id="a"))

@@ -48,6 +48,7 @@ def test_foreign_variables_are_not_compared_with_each_setting(tmp_path):
     assert calls_of(lambda: load(_env_file=tmp_path / "many.env")) - calls_of(load) < 100 * 1000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["[" * 1000 + "]" * 1000, "{a: " * 1000 + "}" * 1000], ids=["lists", "fields"])
 def test_deep_nesting_is_refused(value, tmp_path, monkeypatch):
     (tmp_path / "deep.yaml").write_text(f"presets: {value}")

@@ -63,8 +63,9 @@ from worker.upkeep.sweep import sweep
 RETRY = RetryPolicy(max_attempts=3, max_outages=5, max_crashes=4, first_delay=timedelta(0))
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
 # Who dies after a call dies before the next one.
-ENDINGS = [(Failing, False), (Failing, True), (Dying, False)]
-RARE_ENDINGS = [(Down, False), (Down, True), (Stopped, False), (Stopped, True)]
+ENDINGS = [(Failing, False), (Failing, True), (Dying, False), (Stopped, False)]
+# These combine what the others show: a call that is lost or has had its effect, and a cleanup that is lost or runs.
+COMBINED_ENDINGS = [(Down, False), (Down, True), (Stopped, True)]
 # Longer ago than anything is due again, or kept from being swept.
 LONG = timedelta(hours=1)
 
@@ -596,7 +597,7 @@ UNDISTURBED: dict[str, tuple[tuple[object, ...], int]] = {}
 
 
 @pytest.mark.parametrize(
-    ("ending", "after"), [*ENDINGS, *(pytest.param(*ending, marks=pytest.mark.slow) for ending in RARE_ENDINGS)]
+    ("ending", "after"), [*ENDINGS, *(pytest.param(*ending, marks=pytest.mark.release) for ending in COMBINED_ENDINGS)]
 )
 @pytest.mark.parametrize("name", DEEDS)
 @in_virtual_time

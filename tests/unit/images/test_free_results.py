@@ -88,6 +88,7 @@ async def test_a_picture_stays_if_its_original_is_lost(world, way):
     assert await has_picture(world, old)
 
 
+@pytest.mark.slow
 @every_way
 @pytest.mark.parametrize("pixels", [1000, LIMITS.pixels])
 async def test_a_picture_stays_if_todays_limits_refuse_it(world, way, pixels, monkeypatch):

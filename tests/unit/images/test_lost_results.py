@@ -44,6 +44,7 @@ def losses():
     return REGISTRY.get_sample_value("image_processor_lost_results_total")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", DAMAGE)
 async def test_all_requests_get_the_picture_from_one_remake(shelf, how):
     paths = (
@@ -122,6 +123,7 @@ async def test_wrong_store_changes_nothing_and_is_not_cached(shelf):
     assert await shelf.ports.images.job(shelf.image.id) == row
 
 
+@pytest.mark.slow
 async def test_store_that_loses_every_write_costs_one_render(shelf, monkeypatch):
     monkeypatch.setattr("gateway.images.repair_results.LONGEST_WAIT_SECONDS", 0.5)
     damage(shelf)

@@ -43,6 +43,7 @@ async def test_wait_follows_the_name_to_another_rendition(shelf):
     assert (response.status_code, response.json()["processing"], response.json()["remaking"]) == (202, "mirror", False)
 
 
+@pytest.mark.slow
 async def test_failure_is_reported_and_the_picture_stays(shelf):
     shelf.renderer.error = PictureRefused(FailureCode.CORRUPT_IMAGE, "The file is damaged.")
 

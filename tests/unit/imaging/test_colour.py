@@ -81,6 +81,7 @@ def test_wide_colours_come_out_as_the_published_numbers_say(
     assert "icc_profile" not in result.info
 
 
+@pytest.mark.slow
 def test_a_profile_is_converted_to_srgb_before_anything_looks_at_colour(tmp_path: Path) -> None:
     for encode in (jpeg, png):
         content = encode(quarters(1200, 800), icc_profile=swapped_profile())
@@ -181,6 +182,7 @@ def test_cmyk_of_other_programs(tmp_path: Path, name: str) -> None:
     assert is_near(corners(image(tmp_path, stored(name), "grayscale")), (76, 150, 29, 255), by=4)
 
 
+@pytest.mark.slow
 def test_cmyk_jpeg(tmp_path: Path) -> None:
     # given a CMYK JPEG with Adobe's inversion, as Photoshop writes them
     result = image(tmp_path, jpeg(quarters(1200, 800).convert("CMYK")), "resize:300")

@@ -103,6 +103,7 @@ def test_photo_and_resized_graphic_are_not_encoded_without_loss(picture, steps, 
     assert sum(sizes) < opened(result).height / 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"transparency": 0}])
 @pytest.mark.parametrize("steps", ["resize:233", "resize:233|grayscale", "resize:233|pad:240x240|background:00ff00"])
 def test_smaller_diagram_keeps_its_look_with_a_new_palette(options, steps, tmp_path):

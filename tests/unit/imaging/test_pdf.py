@@ -73,6 +73,7 @@ def test_only_the_crop_of_a_poster_is_drawn_and_it_is_sharp():
     assert sorted(image.getcolors()) == [(500_000, RED), (500_000, WHITE)]
 
 
+@pytest.mark.slow
 def test_a_poster_with_too_many_pixels_is_drawn_smaller():
     poster = pdf(page("1 0 0 rg 0 0 7200 14400 re f", (14400, 14400)))
     image = drawn(poster, "blur:1|crop:9600x4800+4800+0|resize:40").convert("RGB")

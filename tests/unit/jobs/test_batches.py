@@ -61,13 +61,13 @@ async def test_a_backlog_takes_few_statements_and_leaves_no_message(tmp_path):
         assert statuses(world)[-1] == "completed"
 
 
-@pytest.mark.parametrize("case", [{"waited_seconds": 0}, {"render_seconds": 0.06}, {"render_seconds": 1}])
+@pytest.mark.parametrize(("waited_seconds", "render_seconds"), [(0, 0.01), (10, 0.06), (10, 1)])
 @in_virtual_time
-async def test_new_jobs_and_slow_pictures_are_claimed_singly(tmp_path, case):
-    async with working(tmp_path, **case) as (world, store):
+async def test_new_jobs_and_slow_pictures_are_claimed_singly(tmp_path, waited_seconds, render_seconds):
+    async with working(tmp_path, waited_seconds=waited_seconds, render_seconds=render_seconds) as (world, store):
         while set(statuses(world)) != {"completed"}:
             assert statuses(world).count("processing") <= 2
-            await asyncio.sleep(0.03)
+            await asyncio.sleep(max(0.03, render_seconds / 2))
 
         assert not store.complete_batch.called
 

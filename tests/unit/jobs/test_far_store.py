@@ -131,6 +131,7 @@ async def running(folder, workers=1, processes=1):
         await asyncio.wait(fleet.workers)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("processes", "width"), [(1, 1600), (2, 1600), (1, 20_000)])
 @in_virtual_time
 async def test_the_processes_stay_busy(tmp_path, processes, width):
@@ -183,6 +184,7 @@ async def test_an_urgent_job_waits_for_two_renders_and_a_quarter_of_a_second_at_
         assert await fleet.finish(await fleet.send(1, **urgent)) < 2 * seconds + 0.25 + 2 * FAR + QUICK
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_slow_pictures_that_looked_quick_spread_over_idle_workers(tmp_path):
     async with running(tmp_path, workers=4) as fleet:
@@ -191,6 +193,7 @@ async def test_slow_pictures_that_looked_quick_spread_over_idle_workers(tmp_path
         assert {job.rendition.attempts for job in fleet.jobs(ImageStatus.COMPLETED)} == {1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("call", "file_bytes", "result_bytes", "further", "most"),
     [

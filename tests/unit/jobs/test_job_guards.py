@@ -6,6 +6,8 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from unittest.mock import patch
 
+import pytest
+
 from common.adapters.memory import MemoryDelivery
 from common.config.settings import load
 from common.domain.images.rendition import ImageStatus
@@ -140,6 +142,7 @@ async def test_a_stop_cancels_a_result_that_is_stored_while_the_next_is_rendered
     assert [row.job.rendition.status for row in world.images.rows.values()] == [ImageStatus.QUEUED] * 2
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_an_original_is_freed_while_its_result_waits_for_the_store(tmp_path):
     world = World(tmp_path)

@@ -146,6 +146,7 @@ async def test_a_job_is_claimed_ahead_only_behind_quick_ones(picture, claimed):
         assert sum(row.job.fence for row in worker.images.rows.values()) == claimed
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_a_backlog_of_quick_pictures_needs_no_search_for_other_accounts():
     async with working(1, {"alice": QUICK}) as worker:
@@ -186,6 +187,7 @@ async def visits(worker, chance, rate, seconds):
     return tasks
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_a_burst_of_links_is_served_whole_beside_other_visitors():
     async with working(1, {}, alice=0.1) as worker:

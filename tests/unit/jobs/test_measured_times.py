@@ -125,6 +125,7 @@ async def gateway() -> AsyncIterator[GatewayWorld]:
         yield gateway
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["/status", ""])
 async def test_the_time_of_a_request_is_without_the_wait_that_it_asked_for(gateway: GatewayWorld, part: str) -> None:
     # given

@@ -102,6 +102,7 @@ async def test_a_file_that_keeps_failing_keeps_its_growing_pauses(world):
     assert world.renderer.calls == 10
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_a_store_that_comes_and_goes_fails_no_image_sooner(world):
     image = await world.submit()
@@ -125,6 +126,7 @@ async def test_forty_workers_share_one_search_and_then_ask_nothing(world):
     assert (calls[0], calls[13]) == ((40, 1), calls[-1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("storage_type", "seconds"), [("s3", 900), ("local", 0)])
 @in_virtual_time
 async def test_a_missing_original_is_awaited_from_the_first_denial(world, storage_type, seconds):

@@ -25,6 +25,7 @@ async def test_links_with_an_older_key_are_counted(keys, count):
         assert await counted(world, links.signed(await world.completed(), "resize:800|grayscale")) == count
 
 
+@pytest.mark.slow
 async def test_source_urls_with_an_older_key_are_counted(keys, count):
     async with sources.shop(settings={"link_keys": keys}) as world:
         assert await counted(world, sources.signed(f"{sources.CAT}?w=32")) == count

@@ -47,6 +47,7 @@ def lines_reading_text(source):
     return [node.lineno for node in ast.walk(ast.parse(source)) if reads_text(node)]
 
 
+@pytest.mark.slow
 def test_nothing_reads_an_errors_text():
     files = [file for package in PACKAGES for file in (ROOT / package).rglob("*.py")]
     found = [

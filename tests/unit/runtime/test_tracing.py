@@ -25,6 +25,7 @@ def test_without_a_collector_there_are_none() -> None:
         assert tracing.ids() == {}
 
 
+@pytest.mark.slow
 def test_a_program_stops_while_its_last_spans_still_wait_for_the_collector(monkeypatch: pytest.MonkeyPatch) -> None:
     shut_down = TracerProvider.shutdown
     may_end = threading.Event()

@@ -136,6 +136,7 @@ async def test_a_signed_url_takes_any_tracker(appended):
         assert parsed(signed(CAT) + appended).version == ""
 
 
+@pytest.mark.slow
 def test_no_parameter_of_the_manual_may_follow_the_signature():
     manual = (ROOT / "docs/reference/parameters.md").read_text()
     first_cells = re.findall(r"^\| (`[a-z0-9-]+`[^|]*)\|", manual.partition("## Descriptions")[0], re.MULTILINE)

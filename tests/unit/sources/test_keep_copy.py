@@ -170,6 +170,7 @@ async def test_a_copy_that_the_owner_uses_as_a_watermark_outlasts_a_404(work):
         assert original not in world.ports.blobs.unsynced
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["missing", "cut", "end"])
 @pytest.mark.parametrize("work", ["tags", "original"])
 async def test_a_lost_file_is_fetched_again(work, how):

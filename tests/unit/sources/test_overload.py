@@ -30,6 +30,7 @@ async def page(world, count):
     return await asyncio.gather(*(status(world, url) for url in new_files(world, count)))
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_a_page_of_100_new_thumbnails_is_served_whole():
     async with shop({"worker_processes": 1}) as world:
@@ -50,6 +51,7 @@ async def test_shed_requests_are_counted_and_cost_no_copy_and_one_warning():
     assert len([line for line in lines if line["log_level"] == "warning"]) < 5
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_missing_files_at_a_slow_origin_do_not_shed_a_page():
     async with shop({"worker_processes": 1}) as world:

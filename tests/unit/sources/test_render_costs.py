@@ -68,6 +68,7 @@ async def test_only_two_costly_frames_are_admitted_at_once():
         assert sorted(await frames) == [200] * 2 + [429] * 5
 
 
+@pytest.mark.slow
 async def test_worker_measures_pictures_and_failures():
     photo = photo_jpeg(640, 480)
     async with shop() as world, RenderPool(world.settings) as pool:

@@ -48,6 +48,7 @@ def test_a_new_field_is_hidden_from_the_holder(model):
     assert set(_public(grown).model_fields) == set(_public(model).model_fields)
 
 
+@pytest.mark.slow
 async def test_an_outage_during_the_wait_does_not_undo_the_202(world):
     world.images.get = unavailable
     assert (await send(world, await ticket(world), headers={"Prefer": "wait=1"})).status_code == 202

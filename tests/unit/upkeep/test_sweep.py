@@ -299,6 +299,7 @@ async def test_keys_whose_time_is_over_are_dropped(world: World) -> None:
     assert [text for _, text in world.images.keys] == ["new"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 async def test_whichever_call_fails_nothing_but_the_superfluous_goes(tmp_path: Path, *, after: bool) -> None:
     names = set()
@@ -327,6 +328,7 @@ async def _fails(world: World, failing: Failing) -> bool:
     return failing.at is not None
 
 
+@pytest.mark.slow
 async def test_wherever_an_image_is_uploaded_deleted_or_processed_meanwhile_it_keeps_what_is_its_own(
     tmp_path: Path,
 ) -> None:

@@ -108,6 +108,7 @@ async def attempts_at(world, count, seconds):
     return sum(world.images.rows[image.id].job.rendition.attempts for image in images)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["password", "full", "read-only"])
 @in_virtual_time
 async def test_an_unfit_worker_leaves_jobs_to_a_fit_one_until_it_recovers(tmp_path, fault):
@@ -154,6 +155,7 @@ async def test_without_a_fit_peer_jobs_that_succeed_run_at_full_speed(tmp_path, 
             assert await attempts_at(world, 20, 0.5) == 20
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_refused_writes_slow_a_lone_worker_and_jobs_resume_only_after_them(tmp_path, monkeypatch):
     monkeypatch.setattr("worker.jobs.resume_jobs.Recovery.resume_after_outage", resume := AsyncMock())
