@@ -29,6 +29,7 @@ pytest.register_assert_rewrite("tests.support")
 from tests.support.databases import TEMPLATES  # noqa: E402
 from tests.support.programs import missing  # noqa: E402
 from tests.support.stand_in_issuer import running_stand_in  # noqa: E402
+from tests.support.stories import has_test_for_every_change, is_for_every_change  # noqa: E402
 
 # The same examples in every run, however busy the machine is.
 hypothesis.settings.register_profile(
@@ -58,9 +59,14 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """A run without the slow tests doesn't import the modules that have no others."""
-    if config.getoption("markexpr") == "not slow" and collection_path.match("test_*.py"):
-        return b"\npytestmark = pytest.mark.slow\n" in collection_path.read_bytes() or None
+    """A run without the slow tests, or without those of a release, doesn't import the modules that have no others."""
+    if not collection_path.match("test_*.py"):
+        return None
+    match config.getoption("markexpr"):
+        case "not slow":
+            return b"\npytestmark = pytest.mark.slow\n" in collection_path.read_bytes() or None
+        case "not release":
+            return not has_test_for_every_change(collection_path) or None
     return None
 
 
@@ -154,17 +160,20 @@ def no_new_files() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Leaves some tests to `scripts/test --all`.
+    """Marks the tests that the shorter runs leave out.
 
-    They are what needs the real Keycloak, repeats, property tests, and all rows of a table but the first.
+    CI leaves out those for a release. A plain `scripts/test` also leaves out what needs the real Keycloak, property
+    tests, and all rows of a table but the first.
 
     Also gives tests that share programs to one process.
     """
     sampled = set()
     for item in items:
         fixtures = set(getattr(item, "fixturenames", ()))
-        is_repeat = item.get_closest_marker("release")
-        if is_repeat or "keycloak_url" in fixtures or hypothesis.is_hypothesis_test(getattr(item, "obj", None)):
+        if not is_for_every_change(item.nodeid):
+            item.add_marker(pytest.mark.release)
+        is_for_release = item.get_closest_marker("release")
+        if is_for_release or "keycloak_url" in fixtures or hypothesis.is_hypothesis_test(getattr(item, "obj", None)):
             item.add_marker(pytest.mark.slow)
         if not item.get_closest_marker("slow"):
             if (table := item.nodeid.partition("[")[0]) in sampled:

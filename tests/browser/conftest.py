@@ -27,7 +27,10 @@ UNUSED_FEATURES = "WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Gives the tests of a shared server to few processes, because each process starts a server of its own."""
     fixtures = getattr(item, "fixturenames", ())
-    if "server_with_sources" in fixtures:
+    if item.config.getoption("markexpr") == "not release":
+        # The stories are few, so they share one browser too.
+        item.add_marker(pytest.mark.xdist_group("browser"))
+    elif "server_with_sources" in fixtures:
         item.add_marker(pytest.mark.xdist_group("browser.sources"))
     elif "plain_server" in fixtures:
         # One group would outlast all others.
