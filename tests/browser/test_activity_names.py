@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 from tests.browser.actions import PHOTO
 from tests.browser.library_view import stored
 from tests.browser.other_views import open_as_admin, search
+from tests.browser.services import run_in_thread
 
 
 def test_an_earlier_file_name_finds_the_deletion(page, stack):
@@ -62,3 +63,17 @@ def test_an_earlier_version_in_the_trash_names_who_trashed_its_successor(page, s
 
     expect(page.locator("#activity .what").first).to_have_text("Put the picture earlier.jpg into the trash")
     expect(page.locator("#activity .who").first).to_contain_text("User admin-user")
+
+
+def test_an_api_key_comes_before_a_picture_of_its_name(page, stack):
+    added = run_in_thread("keys", "add", "nightly", "--data", str(stack.folder / "data"))
+    assert added.returncode == 0, added.stderr
+    image = stored(stack, "nightly")
+    stack.http.delete(image["links"]["self"], headers=stack.as_user()).raise_for_status()
+    what = page.locator("#activity .what")
+
+    open_as_admin(page, f"{stack.url}/?view=activity&target=nightly")
+
+    expect(what).to_have_text([re.compile("API key nightly")])
+    page.get_by_role("link", name="The picture nightly").click()
+    expect(what).to_have_text(["Deleted the picture nightly for good"])
