@@ -245,11 +245,9 @@ async def tables_at(url):
 
 
 @pytest.fixture
-async def db(empty_url):
+async def db(database_at):
     """At revision 0060, on a connection that was opened then, as in an upgrade."""
-    async with tables_at(empty_url) as empty:
-        await empty.migrate("0060")
-    async with tables_at(empty_url) as tables:
+    async with tables_at(await database_at("0060")) as tables:
         yield tables
 
 
