@@ -13,7 +13,6 @@ from common.adapters.sql.schema import migration_sessions
 from common.adapters.sql.schema.migrate import config_for, head_revision, upgrade
 from common.errors import Unavailable
 from migrations import online
-from tests.conftest import require_url
 from tests.support.databases import execute, opened, poll, postgres_database, transaction
 from tests.support.old_databases import add_images, schema_of, upgrade_to
 from tests.support.polling import eventually
@@ -25,13 +24,6 @@ BUILDS_THAT_WAIT = (
     "SELECT count(*) FROM pg_stat_progress_create_index WHERE datname = current_database() AND current_locker_pid > 0"
 )
 WAITS_FOR_A_LOCK = "migration is waiting for a lock, and will try again"
-
-
-@pytest.fixture(scope="module")
-def server(settings):
-    server = settings.postgres_url.get_secret_value()
-    require_url("PostgreSQL", server, 5432)
-    return server
 
 
 @pytest.fixture(scope="module")

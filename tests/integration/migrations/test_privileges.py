@@ -12,7 +12,6 @@ from alembic.operations import Operations
 from common.adapters.sql.schema.metadata import METADATA
 from common.adapters.sql.schema.migrate import upgrade
 from migrations import online
-from tests.conftest import require_url
 from tests.support.commands import run_command
 from tests.support.databases import execute, postgres_database, transaction
 from tests.support.old_databases import LAST_OF_1, add_images, upgrade_to
@@ -23,13 +22,6 @@ LAST_OF_2_0 = "0063"
 NEW_TABLES = {"images", "renditions", "deletions", "database_id", "hidden_files", "trashed_files", "partly_ended"}
 # For an advisory lock. Roles belong to the whole server, so tests take turns with those whose names are fixed.
 SUPABASE_LOCK = 7_240_999
-
-
-@pytest.fixture(scope="module")
-def server(settings):
-    server = settings.postgres_url.get_secret_value()
-    require_url("PostgreSQL", server, 5432)
-    return server
 
 
 @pytest.fixture(scope="module")

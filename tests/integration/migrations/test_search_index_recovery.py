@@ -14,7 +14,6 @@ from cli.server.doctor.advice import ADVICE
 from cli.server.doctor.examine import examine
 from cli.server.doctor.finding import Grade
 from common.adapters.sql.schema.migrate import upgrade
-from tests.conftest import require_url
 from tests.support.data_folders import DataFolder, query
 from tests.support.databases import execute, opened, postgres_database, transaction
 from tests.support.old_databases import add_images, upgrade_to
@@ -27,13 +26,6 @@ MANUAL = Path(__file__).parents[3] / "docs/operations/backup.md"
 EXTENSION_SCHEMA = "SELECT extnamespace::regnamespace::text FROM pg_extension WHERE extname = 'pg_trgm'"
 IS_INDEXED = "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('image_trigrams')"
 ELSEWHERE = "CREATE SCHEMA extensions; CREATE EXTENSION pg_trgm SCHEMA extensions"
-
-
-@pytest.fixture(scope="module")
-def server(settings):
-    server = settings.postgres_url.get_secret_value()
-    require_url("PostgreSQL", server, 5432)
-    return server
 
 
 @pytest.fixture(scope="module")
