@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0072, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0073, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -152,6 +152,7 @@ CREATE TABLE hidden_files (
     reason text,
     created_at timestamp with time zone,
     binds_all boolean DEFAULT false NOT NULL,
+    is_takedown boolean DEFAULT false NOT NULL,
     CONSTRAINT hidden_files_pkey PRIMARY KEY (image_id)
 );
 
@@ -258,6 +259,7 @@ CREATE TABLE images (
     taken_at text COLLATE "C",
     read_due_at timestamp with time zone,
     followers text,
+    may_uncover boolean,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_size CHECK (size_bytes > 0 AND width > 0 AND height > 0)

@@ -29,6 +29,7 @@ class HiddenFile:
             only if it has this size.
         key: The image key at which a takedown has ended the file. No file of an origin is shown at that path.
         binds_all: An admin has taken the file down, so it binds the sources of every account.
+        is_takedown: No image of the file is public, even before it has reached the trash. False before revision 0073.
         created_at: None if it was recorded before revision 0064.
     """
 
@@ -39,6 +40,7 @@ class HiddenFile:
     key: str | None = None
     reason: str | None = None
     binds_all: bool = False
+    is_takedown: bool = False
     created_at: datetime | None = None
 
     @classmethod

@@ -4,7 +4,7 @@ A hiding step *binds* other pictures if they must hide the same. Areas and faces
 image's first rendition, because a blurred further rendition is usually a placeholder.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import NamedTuple
@@ -78,12 +78,38 @@ def first_processings_of(image: Image) -> tuple[str, ...]:
     return first_processings(processings_of(image.first) if image.first else (), image.names)
 
 
+def path_bindings(content: Sequence[str], names: Mapping[str, str], awaited: Iterable[str]) -> tuple[Binding, ...]:
+    """Returns what every picture at an image's path must hide.
+
+    That is all that its first rendition hides. An image without one is bound by the areas and faces of all its names.
+
+    Args:
+        content: As for `first_processings`.
+        awaited: The steps that remakes are about to give the names. They count only if there is no `content`.
+    """
+    if content:
+        return _bindings(dict.fromkeys(first_processings(content, names), EVERYTHING))
+    return _bindings(dict.fromkeys([*names.values(), *awaited], PARTS))
+
+
+def path_bindings_of(image: Image) -> tuple[Binding, ...]:
+    """Does what `path_bindings` does, for an image."""
+    content = processings_of(image.first) if image.first else []
+    awaited = [processing for rendition in image.named().values() for processing in processings_of(rendition)]
+    return path_bindings(content, image.names, awaited)
+
+
+def _bindings(counted: Mapping[str, frozenset[Hidden]]) -> tuple[Binding, ...]:
+    """Returns the processings that hide one of the kinds that count for them."""
+    bindings = [Binding(text, hidden_by(hiding_steps(text)) & kinds) for text, kinds in counted.items()]
+    return tuple(binding for binding in bindings if binding.hides)
+
+
 def bindings_of(image: Image) -> list[Binding]:
     """Returns what the image's renditions hide from a picture that the service chooses or adds by itself."""
     counted = {processing: PARTS for rendition in image.renditions for processing in processings_of(rendition)}
     counted |= dict.fromkeys(first_processings_of(image), EVERYTHING)
-    bindings = [Binding(text, hidden_by(hiding_steps(text)) & kinds) for text, kinds in counted.items()]
-    return [binding for binding in bindings if binding.hides]
+    return list(_bindings(counted))
 
 
 def image_hides(image: Image) -> frozenset[Hidden]:

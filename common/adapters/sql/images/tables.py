@@ -63,6 +63,7 @@ class ImageRow(SQLModel, table=True):
 
     # The key and the trash. `replaces` outlives the image that it names.
     # `accepted_at` is when an image came with a key, by the database's clock. The later image wins the key.
+    # A replacement that `may_uncover` takes the key whatever its holder hides.
     key: str | None = Field(sa_type=Text)
     wanted_key: str | None = Field(sa_type=Text)
     former_key: str | None = Field(sa_type=Text)
@@ -71,6 +72,7 @@ class ImageRow(SQLModel, table=True):
     trashed_at: datetime | None = Field(sa_type=UtcDateTime)
     trashed_key: str | None = Field(sa_type=Text)
     trashed_with: UUID | None
+    may_uncover: bool | None
 
     # The placeholder of an upload that `is_original_only`. A better one may replace it until it is final.
     placeholder_color: str | None = Field(sa_type=Text)
@@ -307,6 +309,7 @@ class HiddenFileRow(SQLModel, table=True):
     key: str | None = Field(sa_type=Text)
     reason: str | None = Field(sa_type=Text)
     binds_all: bool
+    is_takedown: bool
     created_at: datetime | None = Field(sa_type=UtcDateTime)
 
 

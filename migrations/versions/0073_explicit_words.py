@@ -1,0 +1,17 @@
+"""Adds whether a replacement may uncover what its key's holder hides, and whether a hidden file was taken down."""
+
+import sqlalchemy as sa
+from alembic import op
+
+revision = "0073"
+down_revision = "0072"
+
+
+def upgrade() -> None:
+    op.add_column("images", sa.Column("may_uncover", sa.Boolean))
+    op.add_column("hidden_files", sa.Column("is_takedown", sa.Boolean, nullable=False, server_default=sa.false()))
+
+
+def downgrade() -> None:
+    op.drop_column("hidden_files", "is_takedown")
+    op.drop_column("images", "may_uncover")
