@@ -49,8 +49,8 @@ POOLS = {
     ),
     "paths": _methods(
         searches="sample_copies",
-        changes="commit forget_paths forget_trashed mark_purged note_purge",
-        reads="look_up refused_hashes was_trashed",
+        changes="commit forget_closed forget_paths mark_purged note_purge",
+        reads="is_closed look_up refused_hashes",
     ),
     "catalog": _methods(
         searches="all_jobs bytes_under candidate_ids failures folders images_by_id job_ids page tag_counts "

@@ -25,7 +25,7 @@ class IdempotencyMismatch(ImageProcessorError):
 
 
 class FileTrashed(ImageProcessorError):
-    """An upload with `respect_trash` whose file was trashed at its key."""
+    """An upload with `respect_trash` whose file its owner has closed."""
 
 
 class FileHidden(ImageProcessorError):

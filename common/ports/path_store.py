@@ -57,11 +57,15 @@ class PathStore(Protocol):
     async def refused_hashes(self, owner: str, key: str, size_bytes: int) -> set[str]:
         """Returns the hashes of the files of this size that the path refuses."""
 
-    async def was_trashed(self, owner: str, key: str, sha256: str) -> bool:
-        """Whether this file was trashed at the key, and its owner hasn't restored, purged or deleted there since."""
+    async def is_closed(self, owner: str, key: str | None, sha256: str) -> bool:
+        """Whether a repeated import of this file would publish what its owner has closed.
 
-    async def forget_trashed(self, owner: str, key: str) -> None:
-        """Lets the path show the files again that were trashed there."""
+        That is so if the key's path remembers the file, and no upload of it has the key. It is also so if the owner has
+        the file only in the trash, or had it there when that was emptied.
+        """
+
+    async def forget_closed(self, owner: str, key: str) -> None:
+        """Lets the path show the files again that were closed there."""
 
     async def commit(self, finding: Finding) -> Committed | None:
         """Applies a finding to the copy that has the key, in one transaction.

@@ -19,7 +19,7 @@ from gateway.requests.uploads import FIELDS, checked_renditions, sent_names
 from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL, Edge
 
 REPLACE = "if an image with another file or other steps has the key, this one takes it over once it is completed"
-RESPECT_TRASH = "refuse the file if it was trashed at this key, even if the trash has been emptied since"
+RESPECT_TRASH = "refuse a file that you have trashed, or that left this key while it had a window or hid something"
 
 
 class OptionsRequest(BaseModel):

@@ -94,9 +94,11 @@ def targets_of_key(ports: Ports, caller: Principal, key: str) -> list[Target]:
 
 
 async def purge_path(
-    ports: Ports, pictures: SourcePictures, link_keys: Sequence[bytes], targets: list[Target]
+    ports: Ports, pictures: SourcePictures, link_keys: Sequence[bytes], targets: list[Target], *, force: bool = False
 ) -> Purged:
     """Purges the targets. It is safe to repeat.
+
+    With `force`, their paths also forget the files that were closed there.
 
     Raises InvalidParameter if a path has too many copies, or stands for many files.
     """
@@ -105,7 +107,7 @@ async def purge_path(
     tags: list[str] = []
     purged_ids: set[UUID] = set()
     for target in targets:
-        image_ids, keys = await _purge_target(ports, pictures, target, already_purged=purged_ids)
+        image_ids, keys = await _purge_target(ports, pictures, target, already_purged=purged_ids, force=force)
         purged_ids.update(image_ids)
         tags += tags_to_purge(link_keys, target.path.source.owner, image_ids, keys)
         log.info("path purged", source=target.path.source.name, images=len(image_ids))
@@ -131,7 +133,7 @@ async def _fetch_path(client: Client, pictures: SourcePictures, path: SourcePath
 
 
 async def _purge_target(
-    ports: Ports, pictures: SourcePictures, target: Target, already_purged: set[UUID]
+    ports: Ports, pictures: SourcePictures, target: Target, already_purged: set[UUID], *, force: bool
 ) -> tuple[list[UUID], list[str]]:
     """Purges a path and the target of its symbolic link. Returns the ids of their images, and their keys."""
     source = target.path.source
@@ -142,7 +144,8 @@ async def _purge_target(
     # Note the purge before reading the images. A running fetch then either finishes later and is discarded, or has
     # already written its copy, which is found below.
     for key in keys:
-        await ports.paths.forget_trashed(source.owner, key)
+        if force:
+            await ports.paths.forget_closed(source.owner, key)
         await ports.paths.note_purge(source.owner, key)
     images = await _images_of(ports, target, keys)
     image_ids = [image.id for image in images]

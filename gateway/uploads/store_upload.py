@@ -60,7 +60,7 @@ async def store_upload(
         IdempotencyMismatch: The idempotency key was used for a different upload.
         KeyTaken: An image with other bytes or steps has `image.key`, or a redact step that this one would drop.
         FileHidden: The upload could show an area again that was hidden.
-        FileTrashed: The upload respects the trash, and its file was trashed at its key.
+        FileTrashed: The upload respects the trash, and its owner has closed its file.
         QuotaExceeded: The owner has no room for the image.
         TicketExpired: The request's ticket is used up.
         BlobNotFound: The request's `StoredFile` is gone.
@@ -68,7 +68,7 @@ async def store_upload(
     """
     idempotency_key = _idempotency_key(request, image)
     if request.options.respects_trash:
-        await _check_not_trashed(ports, limits, request, image)
+        await _check_not_closed(ports, limits, request, image)
 
     with limits.uploads.working():  # The limit on uploads counts these steps as load, but not the wait for the broker.
         async with limits.transfers.slot(request.payer):
@@ -90,15 +90,12 @@ async def store_upload(
     return AcceptedUpload(added.image, is_new=True)
 
 
-async def _check_not_trashed(ports: Ports, limits: WorkLimits, request: UploadRequest, image: Image) -> None:
-    if image.key is None:
-        return
-    paid = paid_ports(ports, limits, request.payer)
-    if not await paid.paths.was_trashed(image.owner, image.key, image.sha256):
-        return
-    holder = await paid.keys.by_key(image.owner, image.key)
-    if holder is None or holder.is_copy:
-        raise FileTrashed("This file was trashed at this key. Restore its image, or upload it without respect_trash.")
+async def _check_not_closed(ports: Ports, limits: WorkLimits, request: UploadRequest, image: Image) -> None:
+    if await paid_ports(ports, limits, request.payer).paths.is_closed(image.owner, image.key, image.sha256):
+        raise FileTrashed(
+            "This file was trashed, or it left this key while it had a window or hid something. "
+            "Restore its image, or upload it without respect_trash."
+        )
 
 
 async def store_original(ports: Ports, image: Image, file: ReceivedFile | StoredFile, *, durable: bool = True) -> None:

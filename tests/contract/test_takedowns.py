@@ -203,21 +203,9 @@ async def test_a_trashed_upload_is_not_sent_unchanged_from_the_origin(alice):
     assert await alice.statuses("/s/shop/a.pdf") == [404]
 
 
-@pytest.mark.parametrize("word", ["purge", "restore", "upload"])
-async def test_the_owners_word_lets_the_origins_file_return(alice, word):
+async def test_a_path_remembers_its_file_after_an_erasure(alice, images):
     image = await alice.change(await alice.upload(), trashed=True)
-    if word == "purge":
-        await alice.http.post("/api/v1/purges", json={"url": CAT}, headers=ALICE)
-    else:
-        holder = await alice.change(image, trashed=False) if word == "restore" else await alice.upload(NEW)
-        await alice.http.delete(f"/api/v1/images/{holder['id']}", headers=ALICE)
-    assert await alice.statuses(CAT) == [200]
-
-
-async def test_an_erasure_forgets_trashed_files(alice, images):
-    image = await alice.change(await alice.upload(), trashed=True)
-    assert await images.was_trashed("alice", KEY, image["sha256"])
     await images.begin_erasure("alice")
     while await images.remove_records("alice", 100):
         pass
-    assert not await images.was_trashed("alice", KEY, image["sha256"])
+    assert await images.is_closed("alice", KEY, image["sha256"])

@@ -101,21 +101,35 @@ async def test_a_watermark_is_not_drawn_anew_outside_its_window(alice):
     assert await alice.statuses(link_of(image), later) == [200, 422]
 
 
-async def test_earlier_versions_follow_the_image_that_has_the_key(alice):
+async def test_the_image_that_has_the_key_narrows_its_versions_windows_but_never_widens_them(alice):
     first = await alice.upload()
     second = await alice.upload(NEW, replace="true", public_from=after(days=1))
     assert await alice.statuses(link_of(first), link_of(second)) == [404, 404]
     third = await alice.upload(THIRD, replace="true")
     assert third["public_from"] == second["public_from"]
-    assert slug(await alice.patch(first, public_from=None)) == (422, "validation")
 
     await alice.change(third, public_from=None)
-    assert await alice.statuses(*map(link_of, (first, second, third))) == [200, 200, 200]
+    assert await alice.statuses(*map(link_of, (first, second, third))) == [404, 404, 200]
+    await alice.change(first, public_from=None)
+    assert await alice.statuses(*map(link_of, (first, second, third))) == [200, 404, 200]
 
     await alice.change(third, trashed=True)
     await alice.change(third, public_until=after(days=-1))
     await alice.change(third, trashed=False)
     assert await alice.statuses(*map(link_of, (first, second, third))) == [404, 404, 404]
+
+
+async def test_a_version_whose_window_has_ended_stays_closed_under_a_later_end(alice):
+    ended = await alice.upload(public_until=after(days=-1))
+    later = await alice.upload(NEW, replace="true", public_until=after(days=1))
+    assert await alice.statuses(link_of(ended), link_of(later)) == [404, 200]
+
+
+async def test_going_back_to_a_live_version_leaves_the_embargoed_one_closed(alice):
+    live = await alice.upload()
+    embargoed = await alice.upload(NEW, replace="true", public_from=after(days=1))
+    await alice.change(live, key=live["key"], replace=True, public_from=None)
+    assert await alice.statuses(link_of(live), link_of(embargoed)) == [200, 404]
 
 
 async def test_a_version_that_takes_its_free_key_gives_its_new_window_to_the_others(alice):
@@ -147,9 +161,11 @@ async def test_a_waiting_replacement_has_the_holders_window(images):
     waiting = await replacing(images, "b", "flip")
     assert (await images.get(waiting.id)).public_from == start
 
+    later = datetime(2101, 1, 1, tzinfo=UTC)
+    await images.change(holder.id, None, Change(labels={"public_from": later}))
     await images.change(holder.id, None, Change(labels={"public_from": None}))
     await end(images, waiting)
-    assert (await images.get(waiting.id)).public_from is None
+    assert (await images.get(waiting.id)).public_from == later
 
 
 async def test_a_repeated_upload_sets_its_window_or_is_refused(alice):

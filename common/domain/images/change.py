@@ -14,7 +14,7 @@ from common.domain.images.image import Image, Upload
 from common.domain.images.key_state import EarlierVersion
 from common.domain.images.label_checks import check_window, checked_metadata, compact
 from common.domain.images.window import Window
-from common.errors import InvalidParameter, PreconditionFailed
+from common.errors import PreconditionFailed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,7 +68,8 @@ class Change:
         Raises InvalidParameter.
         """
         window = image.window if self.sets_window else image.window.inheriting(holder.window)
-        check_window(window)
+        if window != image.window:
+            check_window(window)
         return image.with_window(window)
 
     def applied_to(self, image: Image, now: datetime) -> Image | None:
@@ -92,7 +93,7 @@ class Change:
         if self.trashed is not None:
             changed = self._with_trash_state(changed, now)
         if changed.window != image.window:
-            _check_own_window(changed)
+            check_window(changed.window)
         if self.overwrites:
             key_moves.check_has_key(changed)
         # As JSON, because true equals 1 in Python.
@@ -104,13 +105,3 @@ class Change:
         if not self.is_takedown:
             key_moves.check_may_be_trashed(image)
         return key_moves.trashed(image, now)
-
-
-def _check_own_window(image: Image) -> None:
-    check_window(image.window)
-    if isinstance(image.key_state, EarlierVersion):
-        raise InvalidParameter(
-            "public_until" if image.public_until else "public_from",
-            "this image is an earlier version, and has the window of the image that has its key. "
-            "Change that image, or trash this one",
-        )

@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from common.domain.images.image import Image, Upload
-from common.domain.images.image_keys import check_keeps_hidden, displaces
+from common.domain.images.image_keys import check_keeps_hidden
 from common.domain.images.key_state import (
     Awaits,
     EarlierVersion,
@@ -119,12 +119,12 @@ def check_arrival(image: Image, holder: Image, *, is_move: bool, is_pinned: bool
         is_pinned: The holder has labels, named renditions or links of the owner's.
         is_readable: The caller knows that the image's file is readable.
     """
-    if not displaces(image, holder):
+    if not holder.is_copy:
         raise _key_taken(holder, "Move or delete that image")
     if is_pinned:
         raise _key_taken(holder, "It is a source's copy with labels, a focus, renditions or links of yours. Delete it")
 
-    has_proved_readable = is_readable or has_been_read(image)
+    has_proved_readable = is_readable or image.is_copy or has_been_read(image)
     is_failed_move = is_move and image.status is ImageStatus.FAILED
     if is_failed_move or not has_proved_readable:
         raise _key_taken(

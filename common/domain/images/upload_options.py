@@ -33,7 +33,7 @@ class UploadOptions:
             changed when the request is repeated.
         sent_names: The names whose steps the owner has written out. The others have a preset or the default.
         replace: The image may take its key from an image with other bytes or steps.
-        respects_trash: The upload is refused if its file was trashed at its key, and that key is still free.
+        respects_trash: The upload is refused if it would publish a file that its owner has closed.
         copy: Set if a source has fetched the file.
         opt_ins: The opt-ins that are on.
         min_width, min_height: The smallest upright picture that a ticket accepts, in pixels.

@@ -19,6 +19,10 @@ class Window(NamedTuple):
         has_ended = self.public_until is not None and self.public_until <= time
         return has_begun and not has_ended
 
+    def stays_open(self, time: datetime) -> bool:
+        """Whether the image is public at that time, and ever after."""
+        return self.contains(time) and self.public_until is None
+
     def next_edge(self, time: datetime) -> datetime | None:
         """Returns when the image next becomes public or stops being so, or None if that never happens."""
         return min((edge for edge in self if edge and edge > time), default=None)

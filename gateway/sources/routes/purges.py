@@ -34,6 +34,10 @@ class PurgeRequest(BaseModel):
         None, max_length=LONGEST_KEY, pattern=r"^[^\x00-\x1f]+$", description="the source's `key_prefix` and the path"
     )
     fetch: StrictBool = Field(False, description="ask the origin now, and not at the next request")
+    force: StrictBool = Field(
+        False,
+        description="also show the origin's file if you had trashed it here, hidden a part of it, or given it a window",
+    )
 
 
 class FetchedPath(BaseModel):
@@ -79,7 +83,7 @@ Your work stays."""
     else:
         raise InvalidParameter("url", 'give either this or `key`, as in {"key": "shop/shoes/red.jpg"}')
     async with gateway.limits.changes.slot(caller.payer):
-        purged = await purge_path(gateway.ports, gateway.sources, settings.signing_keys, targets)
+        purged = await purge_path(gateway.ports, gateway.sources, settings.signing_keys, targets, force=body.force)
     fetched = await fetch_targets(HttpRequester(request), gateway.sources, targets) if body.fetch else []
     resource = PurgeResource(
         tags=purged.tags,

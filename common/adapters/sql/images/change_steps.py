@@ -10,13 +10,13 @@ from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.events.log import inserting_invalidation, invalidation_row
+from common.adapters.sql.images.closed_files import FORGETTING_FILE, file_at, records_of_leaving, remembering
 from common.adapters.sql.images.conversions import label_columns, to_images
 from common.adapters.sql.images.hidden_files import FORBIDDING_ID, file_parameters
 from common.adapters.sql.images.locks import LOCKING_KEYS, key_names, locking, selecting_keys
 from common.adapters.sql.images.rows import selecting_image, telling_jobs
 from common.adapters.sql.images.tables import IMAGES, KEYS, RENDITIONS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY, WANTS_KEY, WENT_ALONG, is_owned_by
-from common.adapters.sql.images.trashed_files import FORGETTING_TRASHED, at_key, remembering_trashed, trashed_rows
 from common.adapters.sql.images.trashed_work import setting_urgency
 from common.adapters.sql.jobs.scheduler import URGENCY_IN_TRASH, USUAL_URGENCY
 from common.adapters.sql.jobs.states import OF_IMAGE
@@ -76,8 +76,8 @@ class ChangeSteps:
         self._freeing_idempotency_keys = db.prepared(delete(KEYS).where(KEYS.c.image_id == OF_IMAGE))
         self._setting_aside = db.prepared(setting_urgency(db, is_its_job, URGENCY_IN_TRASH))
         self._resuming = db.prepared(setting_urgency(db, is_its_job, USUAL_URGENCY))
-        self._remembering_trashed = db.prepared(remembering_trashed(db))
-        self._forgetting_trashed = db.prepared(FORGETTING_TRASHED)
+        self._remembering_file = db.prepared(remembering(db))
+        self._forgetting_file = db.prepared(FORGETTING_FILE)
         self._invalidating = db.prepared(inserting_invalidation(db))
         setting = update(IMAGES).where(is_it).values(version=_C.version + 1, updated_at=db.current_time())
         self._setting = db.prepared(setting)
@@ -127,7 +127,7 @@ class ChangeSteps:
             yield self._setting_aside, of_image
         if image.is_trashed and not changed.is_trashed:
             yield self._resuming, of_image
-        yield from self._update_trashed_files(image, changed)
+        yield from self._update_closed_files(image, changed)
         looks_different = (changed.key, changed.is_trashed, changed.focus) != (image.key, image.is_trashed, image.focus)
         if looks_different or changed.window.narrows(image.window):
             yield self._invalidating, invalidation_row(image.owner, image.id, [image.key, changed.key])
@@ -140,14 +140,18 @@ class ChangeSteps:
         [stored] = to_images((yield self._reading, of_image))
         return stored
 
-    def _update_trashed_files(self, image: Image, changed: Image) -> Steps[None]:
-        """See trashed_files.py."""
-        if image.is_copy or changed.key == image.key:
+    def _update_closed_files(self, image: Image, changed: Image) -> Steps[None]:
+        """See closed_files.py."""
+        is_trashing = changed.is_trashed and not image.is_trashed
+        if changed.key == image.key and not is_trashing:
             return
-        if image.key and (changed.is_trashed or changed.window.has_edges):
-            yield self._remembering_trashed, trashed_rows(image.key, [image])
-        elif key := image.key or changed.key:
-            yield self._forgetting_trashed, at_key(image.owner, key)
+        added, ended = records_of_leaving([image], is_trashing=is_trashing)
+        if changed.key:
+            ended.append(file_at(image, changed.key))
+        if ended:
+            yield self._forgetting_file, ended
+        if added:
+            yield self._remembering_file, added
 
     def _lock_keys(self, image_id: UUID, new_key: str | None) -> Steps[set[str]]:
         if not self._is_postgres:

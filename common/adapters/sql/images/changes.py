@@ -26,7 +26,6 @@ from common.adapters.sql.images.image_keys import (
 )
 from common.adapters.sql.images.rows import is_image, mark_rows_deleted, read_images
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
-from common.adapters.sql.images.trashed_files import remembering_trashed, trashed_rows
 from common.adapters.sql.images.version_windows import share_window
 from common.adapters.sql.sources.pins import is_pinned
 from common.domain.images import hidden_files, key_moves
@@ -158,8 +157,6 @@ async def _take_versions_along(db: Database, connection: AsyncConnection, image:
     versions: list[Upload] = []
     if changed.is_trashed and not image.is_trashed:
         versions += await trash_versions(db, connection, image)
-        if versions and image.key:
-            await connection.execute(remembering_trashed(db), trashed_rows(image.key, versions))
     if changed.own_key != image.own_key:
         versions += await move_versions(db, connection, image, changed.own_key)
     if image.is_trashed and not changed.is_trashed:

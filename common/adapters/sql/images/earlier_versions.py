@@ -13,6 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidations
+from common.adapters.sql.images.closed_files import remember_trashed_versions
 from common.adapters.sql.images.conversions import to_upload
 from common.adapters.sql.images.hidden_files import HAS_HIDDEN_FILE
 from common.adapters.sql.images.locks import locking
@@ -37,8 +38,7 @@ async def trash_versions(
     )
     found = await connection.scalars(locking(versions.order_by(_C.id)))
     image_ids = [each for each in found if each not in spared]
-    await set_aside_work(db, connection, image_ids)
-    return await _set_trash(db, connection, image_ids, {"trashed_at": db.current_time(), "trashed_with": image.id})
+    return await _trash(db, connection, key, image_ids, holder_id=image.id)
 
 
 async def restore_versions(db: Database, connection: AsyncConnection, image: Image) -> list[Upload]:
@@ -107,6 +107,16 @@ async def _key_of_versions(connection: AsyncConnection, image: Image) -> str | N
         select(_C.id).where(_C.key == key, _C.owner == image.owner, ~_C.deleted, ~IS_COPY)
     )
     return None if holder_id else key
+
+
+async def _trash(
+    db: Database, connection: AsyncConnection, key: str, image_ids: Sequence[UUID], holder_id: UUID | None
+) -> list[Upload]:
+    """Trashes locked versions of the key. They come back when the image with `holder_id` is restored."""
+    await set_aside_work(db, connection, image_ids)
+    versions = await _set_trash(db, connection, image_ids, {"trashed_at": db.current_time(), "trashed_with": holder_id})
+    await remember_trashed_versions(db, connection, key, versions)
+    return versions
 
 
 async def _set_trash(

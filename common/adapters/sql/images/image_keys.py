@@ -22,6 +22,7 @@ from common.adapters.sql.columns import first_as, first_or_none
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.events.log import write_invalidation
+from common.adapters.sql.images.closed_files import remember_closed
 from common.adapters.sql.images.conversions import (
     label_columns,
     placeholder_columns,
@@ -38,7 +39,7 @@ from common.adapters.sql.images.locks import lock_key, locking
 from common.adapters.sql.images.rows import changed_image, discard, locked_image, read_image, read_images, selecting_job
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH, IS_COPY, RENDITIONS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY, WANTS_KEY, is_owned_by, trashed_with
-from common.adapters.sql.images.version_windows import give_window_to_versions, share_window
+from common.adapters.sql.images.version_windows import narrow_versions, share_window
 from common.adapters.sql.sources.findings import record_finding, this_moment
 from common.adapters.sql.sources.pins import IS_PINNED, is_in_use, is_pinned
 from common.adapters.sql.sources.tables import LINKED_COPIES
@@ -303,18 +304,19 @@ async def _lock_waiting(connection: AsyncConnection, owner: str, key: str) -> li
 async def leave_without_key(db: Database, connection: AsyncConnection, image: Image, heir: Upload | None) -> Image:
     """Keeps a locked holder or replacement as an earlier version, or deletes it if it is a copy that nobody will miss.
 
-    `heir` is the image that has the key afterwards, if any. All earlier versions get its window.
+    `heir` is the image that has the key afterwards, if any. Its window narrows those of all earlier versions.
     """
     has_renditions_or_links = await is_in_use(connection, image.id)
     if not image_keys.stays_without_key(image, heir, is_in_use=has_renditions_or_links):
         return await discard(db, connection, image.id)
     if image.key:
+        await remember_closed(db, connection, [image], is_trashing=False)
         await write_invalidation(db, connection, image.owner, image.id, [image.key])
     key = cast(str, image.key_state.key)
     version = await changed_image(db, connection, image.id, key_fields(Superseded(key)))
-    if heir is None or heir.window == image.window:
+    if heir is None or not heir.window.has_edges:
         return version
-    await give_window_to_versions(db, connection, image.owner, key, heir.window)
+    await narrow_versions(db, connection, image.owner, key, heir.window)
     return await read_image(connection, image.id) or version
 
 

@@ -16,12 +16,12 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidation, write_invalidations
+from common.adapters.sql.images.closed_files import remember_deleted
 from common.adapters.sql.images.conversions import new_rendition_row, to_image, to_images, to_jobs, to_upload
 from common.adapters.sql.images.deletions import deletion_rows, inserting_deletions
 from common.adapters.sql.images.joins import of_image, select_images, select_jobs
 from common.adapters.sql.images.locks import locking
 from common.adapters.sql.images.tables import IMAGES, KEYS, RENDITIONS, UPLOAD_FIRST
-from common.adapters.sql.images.trashed_files import FORGETTING_TRASHED, at_key
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.scheduler import OF_LANE, lane_name, new_turn
 from common.adapters.sql.jobs.states import HAS_JOB, JOB_ID, OF_IMAGE, is_one_of
@@ -201,9 +201,7 @@ async def _delete_locked(
     for row in image_rows:
         renditions = rendition_rows[row["id"]]
         deleted.append(DeletedImage.of(to_image(row, renditions), to_jobs(to_upload(row), renditions)))
-    freed = [at_key(row["owner"], row["key"]) for row in image_rows if row["key"] and not row["copy_checked_at"]]
-    if freed:
-        await connection.execute(FORGETTING_TRASHED, freed)
+    await remember_deleted(db, connection, [each.image for each in deleted])
     deletions = [deletion for each in deleted for deletion in each.deletions]
     await connection.execute(inserting_deletions(db), deletion_rows(db, deletions, due_in))
 

@@ -314,9 +314,10 @@ class HiddenFileRow(SQLModel, table=True):
 
 
 class TrashedFileRow(SQLModel, table=True):
-    """A file that was trashed at an image key, so that no origin's file of the same bytes takes its place.
+    """A file that was closed at an image key, so that no origin's file of the same bytes takes its place.
 
-    It outlasts its image, and so has only the key's digest. See trashed_files.py.
+    It outlasts its image and its account, and so has only digests. `owner` is empty, except in rows from before
+    revision 0073. See closed_files.py.
     """
 
     __tablename__ = "trashed_files"

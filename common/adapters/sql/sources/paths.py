@@ -9,10 +9,10 @@ from uuid import UUID
 from sqlalchemy import case, delete, func, literal_column, select, update
 
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.images import closed_files
 from common.adapters.sql.images.conversions import copy_columns, to_upload
 from common.adapters.sql.images.image_keys import lock_holder, retire_copy, withdraw_copy
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
-from common.adapters.sql.images.trashed_files import FORGETTING_TRASHED, at_key
 from common.adapters.sql.images.viewed import FIRST_STEPS, to_viewed
 from common.adapters.sql.sources.findings import NEVER, OF_SHA256, parameters_of, record_finding, this_moment
 from common.adapters.sql.sources.refusals import (
@@ -22,7 +22,6 @@ from common.adapters.sql.sources.refusals import (
     OF_PURGE,
     REFUSED_OF_SIZE,
     is_refused,
-    is_trashed,
 )
 from common.adapters.sql.sources.tables import FETCHES, PURGES
 from common.domain.delivery.cache_tags import key_digest
@@ -59,12 +58,11 @@ class SqlPathStore:
         rows = await self._db.rows(self._selecting_refused, _of_path(owner, key) | {"of_size": size_bytes})
         return {row["sha256"] for row in rows}
 
-    async def was_trashed(self, owner: str, key: str, sha256: str) -> bool:
-        parameters = {"of_purge": key_digest(owner, key), "of_sha256": sha256}
-        return bool((await self._db.execute(select(is_trashed(OF_SHA256)), parameters)).scalar())
+    async def is_closed(self, owner: str, key: str | None, sha256: str) -> bool:
+        return await closed_files.is_closed(self._db, owner, key, sha256)
 
-    async def forget_trashed(self, owner: str, key: str) -> None:
-        await self._db.execute(FORGETTING_TRASHED, at_key(owner, key))
+    async def forget_closed(self, owner: str, key: str) -> None:
+        await closed_files.forget_path(self._db, owner, key)
 
     async def commit(self, finding: Finding) -> Committed | None:
         async with self._db.transaction() as connection:
