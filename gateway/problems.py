@@ -143,6 +143,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.FileTrashed: Kind(409, "trashed-file", "Trashed file"),
     errors.FileHidden: Kind(409, "hidden-file", "Hidden file"),
     errors.KeyTaken: Kind(409, "key-taken", "Key taken"),
+    errors.WouldUncover: Kind(409, "would-uncover", "Would uncover"),
     errors.PreconditionFailed: Kind(412, "precondition-failed", "Precondition failed"),
     errors.IdempotencyMismatch: Kind(409, "idempotency-mismatch", "Idempotency key used already"),
     errors.QuotaExceeded: QUOTA_EXCEEDED,

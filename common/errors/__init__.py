@@ -74,7 +74,15 @@ from common.errors.try_later import (
     Unreadable,
     VariantLost,
 )
-from common.errors.uploads import FileHidden, FileTrashed, IdempotencyMismatch, KeyTaken, NotUploaded, UnsupportedMedia
+from common.errors.uploads import (
+    FileHidden,
+    FileTrashed,
+    IdempotencyMismatch,
+    KeyTaken,
+    NotUploaded,
+    UnsupportedMedia,
+    WouldUncover,
+)
 
 __all__ = [
     "DISK_FULL",
@@ -153,6 +161,7 @@ __all__ = [
     "UnsupportedOptions",
     "VariantLost",
     "WebhookNotFound",
+    "WouldUncover",
     "WrongConfiguration",
     "readable_size",
     "too_large",

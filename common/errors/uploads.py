@@ -41,3 +41,7 @@ class KeyTaken(ImageProcessorError):
             or f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, "
             "or choose another key."
         )
+
+
+class WouldUncover(KeyTaken):
+    """The image that has this key redacts something, and the picture that is to take its place doesn't."""

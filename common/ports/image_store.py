@@ -76,6 +76,7 @@ class ImageStore(Protocol):
         *,
         asks_to_replace: bool = False,
         has_default_steps: bool = False,
+        uncovers: bool = False,
     ) -> AddedImage:
         """Stores a new image as `uploaded`, with a job for each rendition, and returns it.
 
@@ -101,8 +102,8 @@ class ImageStore(Protocol):
         holder differs, the image is stored and returned as a *replacement*: it `Awaits` the key, and has the holder's
         id as `replaces`. Without renditions it then has a check, and gets the key in `JobStore.complete`. If the holder
         doesn't differ, it gets the image's labels. If the key is free, the image is stored without `replaces`.
-        Raises KeyTaken if a replacement would drop a redact step of the same file. A waiting replacement with that file
-        counts as the holder if it has a redact step, or if the holder has the file too.
+        Raises KeyTaken if the image hides less than the holder, unless it `uncovers`. A waiting replacement with the
+        same file counts as the holder if it has a redact step, or if the holder has the file too.
         """
 
     async def add_source_copy(self, image: Image) -> bool:

@@ -14,12 +14,12 @@ Json = dict[str, Any]
 KINDS = {kind.slug: kind for kind in (*ERRORS.values(), *STATUSES.values())}
 _UNMADE = "not-ready processing-failed"
 _ONE_MORE = "invalid-processing too-many-renditions quota-exceeded"
-_BY_FORM = "bad-multipart invalid-processing idempotency-mismatch key-taken hidden-file quota-exceeded"
+_BY_FORM = "bad-multipart invalid-processing idempotency-mismatch key-taken would-uncover hidden-file quota-exceeded"
 _BY_TICKET = "invalid-ticket ticket-expired validation rate-limited unavailable"
 # The problems that only some operations have, by their id, which is the route's name.
 OWN = {
     "upload_image": f"{_BY_FORM} trashed-file",
-    "patch_image": "precondition-failed key-taken hidden-file",
+    "patch_image": "precondition-failed key-taken would-uncover hidden-file",
     "refuse_hidden_file": "not-found",
     "allow_hidden_file": "not-found",
     "delete_image": "precondition-failed",
@@ -30,7 +30,7 @@ OWN = {
     "announce_upload": _ONE_MORE,
     "complete_upload": (
         "not-uploaded key-taken hidden-file too-large unsupported-media-type invalid-processing quota-exceeded "
-        "ticket-expired trashed-file"
+        "ticket-expired trashed-file would-uncover"
     ),
     "read_image": _UNMADE,
     "read_content": _UNMADE,

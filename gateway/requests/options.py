@@ -19,6 +19,7 @@ from gateway.requests.uploads import FIELDS, checked_renditions, sent_names
 from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL, Edge
 
 REPLACE = "if an image with another file or other steps has the key, this one takes it over once it is completed"
+UNCOVER = "take the key even if the image that has it hides an area or faces, and this one doesn't"
 RESPECT_TRASH = "refuse a file that you have trashed, or that left this key while it had a window or hid something"
 
 
@@ -61,6 +62,7 @@ class ImageRequest(OptionsRequest):
     filename: str | None = Field(None, max_length=4096)
     key: str | None = Field(None, description="your own, unique name for the image")
     replace: StrictBool | None = Field(None, description=REPLACE)
+    uncover: StrictBool | None = Field(None, description=UNCOVER)
     respect_trash: StrictBool | None = Field(None, description=RESPECT_TRASH)
 
     def checked(self, caller: Principal, settings: Settings) -> UploadOptions:
@@ -68,6 +70,7 @@ class ImageRequest(OptionsRequest):
             super().checked(caller, settings),
             key=checked_key(self.key),
             replace=bool(self.replace),
+            uncovers=bool(self.uncover),
             respects_trash=bool(self.respect_trash),
         )
 

@@ -59,6 +59,7 @@ FIELDS = FormFields(
         "public_until": 1,
         "key": 1,
         "replace": 1,
+        "uncover": 1,
         "respect_trash": 1,
     },
     # Uppy and Dropzone add these by themselves.
@@ -167,6 +168,7 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
         ).with_window(window),
         key=checked_key(_text(form, "key")),
         replace=_is_on("replace", _text(form, "replace")),
+        uncovers=_is_on("uncover", _text(form, "uncover")),
         respects_trash=_is_on("respect_trash", _text(form, "respect_trash")),
     )
 

@@ -17,7 +17,7 @@ from common.resources import IMAGES, ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import is_json
 from gateway.problems import DOCUMENTED
-from gateway.requests.options import REPLACE, RESPECT_TRASH, ImportRequest, read_json
+from gateway.requests.options import REPLACE, RESPECT_TRASH, UNCOVER, ImportRequest, read_json
 from gateway.requests.parameters import DESCRIBED, EXAMPLES
 from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, note_if_client_left, options_of, received_form
 from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL
@@ -178,6 +178,7 @@ def _form_documentation() -> dict[str, Any]:
             "description": "Your own, unique name for it.",
         },
         "replace": {"type": "boolean", "default": False, "description": REPLACE},
+        "uncover": {"type": "boolean", "default": False, "description": UNCOVER},
         "respect_trash": {"type": "boolean", "default": False, "description": RESPECT_TRASH},
     }
     schema = {"type": "object", "properties": fields, "required": ["image"], "additionalProperties": False}

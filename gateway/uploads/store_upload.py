@@ -58,7 +58,7 @@ async def store_upload(
 
     Raises:
         IdempotencyMismatch: The idempotency key was used for a different upload.
-        KeyTaken: An image with other bytes or steps has `image.key`, or a redact step that this one would drop.
+        KeyTaken: An image with other bytes or steps has `image.key`, or one that hides more.
         FileHidden: The upload could show an area again that was hidden.
         FileTrashed: The upload respects the trash, and its owner has closed its file.
         QuotaExceeded: The owner has no room for the image.
@@ -123,6 +123,7 @@ async def _commit_row(
                 request.ticket_id,
                 asks_to_replace=request.options.replace,
                 has_default_steps=request.options.is_default,
+                uncovers=request.options.uncovers,
             )
         except asyncio.CancelledError:
             await asyncio.shield(find_row_or_remove_object(ports, image))

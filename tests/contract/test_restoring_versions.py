@@ -1,5 +1,7 @@
 """An earlier version takes its key back, and the holder becomes an earlier version."""
 
+from dataclasses import replace
+
 import pytest
 from sqlalchemy import select
 
@@ -58,7 +60,7 @@ async def test_the_same_file_does_not_come_back_without_its_redact_step(images):
     await end(images, redacted)
 
     with pytest.raises(KeyTaken, match="would show"):
-        await change(images, plain, TAKE_KEY)
+        await change(images, plain, replace(TAKE_KEY, trashed=False))
 
     assert await holder(images) == redacted.id
 

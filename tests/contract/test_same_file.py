@@ -109,11 +109,6 @@ async def test_a_replacement_may_hide_the_same_or_more(images, stored, asked):
     assert (await named(images, asked, asks_to_replace=True)).replaces == old.id
 
 
-async def test_another_file_needs_no_redact_step(images):
-    old = await add(images, "a", AREA)
-    assert (await replacing(images, "b", "flip")).replaces == old.id
-
-
 @pytest.mark.parametrize(("content", "copy"), [("a", None), ("b", None), ("b", COPY)], ids=["same", "other", "copy"])
 async def test_a_redact_step_counts_while_its_version_waits(images, content, copy):
     await add(images, content, *([] if copy else ["flip"]), copy=copy)

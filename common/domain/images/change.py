@@ -26,6 +26,7 @@ class Change:
     `versions`: the image must have one of them; None means any. `is_readable`: a worker has read the image's file.
     `is_for_current`: the image must not be an earlier version.
     `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
+    `uncovers`: the image needn't hide what that upload does.
     `is_takedown`: even a source's copy goes to the trash. `room`: the limits for crops that follow a new focus.
     """
 
@@ -38,6 +39,7 @@ class Change:
     is_for_current: bool = False
     is_readable: bool = False
     overwrites: bool = False
+    uncovers: bool = False
     is_takedown: bool = False
     room: Room = field(default_factory=Room)
 

@@ -14,25 +14,31 @@ from uuid import UUID
 
 from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.visibility.uncovering import uncovered_by_upload
-from common.errors import KeyTaken
+from common.domain.visibility.uncovering import uncovered_at_path, uncovered_by_upload
+from common.errors import KeyTaken, WouldUncover
 
 
 def check_keeps_hidden(image: Image, stored: Image) -> None:
-    if step := _dropped_hiding_step(image, stored):
-        raise KeyTaken(
+    """Checks that the image hides as much as the one whose place it takes. Raises KeyTaken or WouldUncover."""
+    if refusal := _refusal_to_uncover(image, stored):
+        raise refusal
+
+
+def _refusal_to_uncover(image: Image, stored: Image) -> KeyTaken | None:
+    is_same_upload = image.sha256 == stored.sha256 and not stored.is_copy
+    if is_same_upload and (step := uncovered_by_upload(image, stored)):
+        return KeyTaken(
             stored.id,
-            f"The image {stored.id} has this key and this file, and your steps would show what its {step} hides. "
-            "Keep that step and those before it, or delete that image first.",
+            f"The image {stored.id} has this key and this file, and your steps would show what its {step.canonical} "
+            "hides. Keep that step and those before it, or send replace=true and uncover=true to show that on purpose.",
         )
-
-
-def _dropped_hiding_step(image: Image, stored: Image) -> str | None:
-    """Returns a hiding step that the same file would lose if the image took the stored upload's place."""
-    if image.sha256 != stored.sha256 or stored.is_copy:
-        return None
-    step = uncovered_by_upload(image, stored)
-    return step.canonical if step else None
+    if step := uncovered_at_path(image, stored):
+        return WouldUncover(
+            stored.id,
+            f"The image {stored.id} has this key, and its {step.canonical} hides what yours may show. "
+            "Give its first rendition that step and those before it, or send uncover=true if it needs none.",
+        )
+    return None
 
 
 def displaces(image: Upload, holder: Upload) -> bool:
@@ -45,18 +51,23 @@ def has_same_file(image: Upload, holder: Upload) -> bool:
     return image.sha256 == holder.sha256 and image.is_copy == holder.is_copy
 
 
-def takes_key(image: Image, holder: Image, *, is_later: bool) -> bool:
-    """Whether a replacement that has completed gets the key. `is_later` says that it was accepted after the holder.
+def takes_key(image: Image, holder: Image, *, is_later: bool, may_uncover: bool) -> bool:
+    """Whether a replacement that has completed gets the key.
 
-    `is_later` doesn't count between two copies. The caller must have checked that the image was fetched later.
+    Args:
+        is_later: It was accepted after the holder. That doesn't count between two copies, so the caller must have
+            checked that the image was fetched later.
+        may_uncover: Its upload has said that it needn't hide what the holder does.
     """
+    # The holder may have got a hiding step while the image waited.
+    if not may_uncover and _refusal_to_uncover(image, holder):
+        return False
     if image.is_copy != holder.is_copy:
         return displaces(image, holder)
     if image.is_copy:
         # Each gateway may fetch the same new bytes. The first copy stays, with the sizes that were made from it.
         return not has_same_file(image, holder)
-    # The holder may have got a hiding step while the image waited.
-    return is_later and not _dropped_hiding_step(image, holder)
+    return is_later
 
 
 def has_lost_target(image: Upload, holder: Upload | None, accepted_ids: Sequence[UUID]) -> bool:

@@ -51,7 +51,7 @@ def check_has_key(image: Upload) -> None:
         )
 
 
-def check_overwrite(image: Image, holder: Image) -> None:
+def check_overwrite(image: Image, holder: Image, *, uncovers: bool) -> None:
     """Checks that a moved image may make the holder an earlier version, as an upload of it could. Raises KeyTaken."""
     if image.status is ImageStatus.FAILED:
         raise KeyTaken(
@@ -59,7 +59,8 @@ def check_overwrite(image: Image, holder: Image) -> None:
             f"The image {holder.id} has this key, and an image that has failed can't replace it. "
             "Retry yours, or choose another key.",
         )
-    check_keeps_hidden(image, holder)
+    if not uncovers:
+        check_keeps_hidden(image, holder)
 
 
 def succeeding(image: Image, holder: Upload | None) -> Image:

@@ -20,11 +20,13 @@ class KeyRequest:
     Attributes:
         asks_to_replace: The image may replace the holder.
         has_default_steps: The upload named no steps, so a stored image with any renditions will do.
+        uncovers: The image needn't hide what the holder does.
     """
 
     image: Image
     asks_to_replace: bool
     has_default_steps: bool
+    uncovers: bool = False
 
     @property
     def may_follow_waiting(self) -> bool:
@@ -67,28 +69,29 @@ class KeyRequest:
         """Checks that the image may have its key. Raises KeyTaken in two cases:
 
         - The image has other bytes, steps or times of its window than the holder, and doesn't ask to replace it.
-        - The image has the holder's file without one of its hiding steps. That is refused even with `replace=true`, so
-          that uploading a file again can't uncover what somebody has hidden.
+        - The image hides less than the holder. That is refused even with `replace=true`, so that no upload and no
+          change at an origin uncovers by accident what somebody has hidden.
         """
         image = self.image
         latest = _version_to_compare(holder, waiting)
-        if image.is_copy or latest.is_copy:
+        if displaces(latest, image) or (image.is_copy and has_same_file(image, latest)):
             return
-        if self._repeats(latest):
+        if not displaces(image, latest) and self._repeats(latest):
             self._check_window_of_repeat(latest)
             return
 
-        check_keeps_hidden(image, latest)
-        check_keeps_hidden(image, holder)
-        if self.asks_to_replace:
+        may_replace = self.asks_to_replace or latest.is_copy
+        if not self.uncovers and (may_replace or image.sha256 == latest.sha256):
+            check_keeps_hidden(image, latest)
+            check_keeps_hidden(image, holder)
+        if may_replace:
             return
         if image.sha256 != latest.sha256:
             raise KeyTaken(latest.id)
         raise KeyTaken(
             latest.id,
             f"The image {latest.id} has this key and this file, but {difference(image, latest)}. "
-            "Send replace=true to make a new version, or choose another key. "
-            "The old version's links work until you trash it, so do that too if your steps hide something.",
+            "Send replace=true to make a new version, or choose another key.",
         )
 
     def confirms(self, stored: Image) -> bool:

@@ -33,6 +33,7 @@ class UploadOptions:
             changed when the request is repeated.
         sent_names: The names whose steps the owner has written out. The others have a preset or the default.
         replace: The image may take its key from an image with other bytes or steps.
+        uncovers: It needn't hide what that image does.
         respects_trash: The upload is refused if it would publish a file that its owner has closed.
         copy: Set if a source has fetched the file.
         opt_ins: The opt-ins that are on.
@@ -46,6 +47,7 @@ class UploadOptions:
     labels: Labels = field(default_factory=Labels)
     key: str | None = None
     replace: bool = False
+    uncovers: bool = False
     respects_trash: bool = False
     copy: OriginCopy | None = None
     opt_ins: frozenset[str] = OPT_INS
@@ -70,6 +72,8 @@ class UploadOptions:
     def __post_init__(self) -> None:
         if self.replace and self.key is None:
             raise InvalidParameter("replace", "needs a key: send the key of the image that this one replaces")
+        if self.uncovers and self.key is None:
+            raise InvalidParameter("uncover", "needs a key: send the key of the image that this one replaces")
 
 
 def check_name(name: str) -> None:
@@ -114,6 +118,7 @@ def options_as_text(options: UploadOptions, opt_ins: frozenset[str] = frozenset(
         **options.labels.given_labels(),
         "key": options.key,
         "replace": options.replace,
+        "uncovers": options.uncovers,
         "respects_trash": options.respects_trash,
         "min_width": options.min_width,
         "min_height": options.min_height,
@@ -137,6 +142,7 @@ def stored_options(ticket: Ticket) -> UploadOptions:
         labels=Labels(**labels),
         key=terms["key"],
         replace=terms.get("replace", False),
+        uncovers=terms.get("uncovers", False),
         respects_trash=terms.get("respects_trash", False),
         opt_ins=frozenset(name for name in OPT_INS if ticket.is_direct or terms.get(name)),
         min_width=terms.get("min_width"),

@@ -1,7 +1,7 @@
 """Finds out whether some steps would show what others hide in the same file.
 
 The service never uncovers a picture on its own. So it asks here before it chooses a picture for somebody, and before
-it lets a new upload take the place of the same file.
+it lets one image take the place of another.
 """
 
 from collections.abc import Iterator, Sequence
@@ -19,6 +19,7 @@ from common.domain.visibility.hiding import (
     bindings_of,
     hidden_by,
     hiding_steps,
+    path_bindings_of,
     processings_of,
     rendition_hides,
 )
@@ -62,6 +63,32 @@ def uncovered_by_upload(image: Image, stored: Image) -> Step | None:
     return None
 
 
+def uncovered_at_path(image: Image, stored: Image) -> Step | None:
+    """Returns a step that redacts the stored image's path, if any other picture in its place would show that.
+
+    The other picture may be the same photo, saved again. If its size differs, nobody can tell where an area lies in it,
+    so the same kind of hiding will do.
+    """
+    size = stored.width, stored.height
+    successors = [binding.processing for binding in path_bindings_of(image)]
+    kinds = PARTS
+    if (image.width, image.height) != size:
+        steps = [step for processing in successors for step in hiding_steps(processing)]
+        kinds -= hidden_by(step for step in steps if not isinstance(step, Watermark))
+    for processing, hides in path_bindings_of(stored):
+        if step := dropped_step(Binding(processing, hides & kinds), successors, size):
+            return step
+    return None
+
+
+def hides_more_of_same_file(image: Image, former: Image) -> bool:
+    """Whether both have the same file, and the image hides something at its path that the former one has shown."""
+    if image.sha256 != former.sha256:
+        return False
+    shown = [binding.processing for binding in path_bindings_of(former)]
+    return any(dropped_step(binding, shown, (image.width, image.height)) for binding in path_bindings_of(image))
+
+
 def _successions(image: Image, stored: Image) -> Iterator[tuple[Rendition, frozenset[Hidden], Sequence[Rendition]]]:
     """Yields each stored rendition, what must stay hidden of it, and the new renditions of which one has to do that."""
     asked = image.named()
@@ -87,7 +114,7 @@ def dropped_step(binding: Binding, processings: Sequence[str], size: Size) -> St
         return None
     try:
         old = parse(binding.processing, keeps_unknown=True)
-        successors = [parse(each, keeps_unknown=True) for each in processings]
+        successors = [parse(each, keeps_unknown=True) for each in processings] or [Processing()]
         for index, step in enumerate(old.steps):
             leading_to_step = old.steps[: index + 1]
             if step not in bound:

@@ -72,6 +72,9 @@ class ImageChange(BaseModel):
     replace: bool = Field(
         default=False, strict=True, description="true takes `key` from its holder, which becomes an earlier version"
     )
+    uncover: bool = Field(
+        default=False, strict=True, description="true lets it `replace` an image that hides more than it does"
+    )
     trashed: bool = Field(
         default_factory=bool, strict=True, description="true trashes it with its earlier versions; false restores them"
     )
@@ -238,6 +241,8 @@ def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_curr
     """Checks what a PATCH asks for. A member that is null removes a value, and one that is left out keeps it."""
     if body.replace and body.key is None:
         raise InvalidParameter("replace", 'needs a key, as in {"key": "shoes/red.jpg", "replace": true}')
+    if body.uncover and not body.replace:
+        raise InvalidParameter("uncover", 'only counts for a move that replaces an image. Send "replace": true too')
     given = body.model_fields_set
     labels = {
         "tags": checked_tags(body.tags or ()),
@@ -251,6 +256,7 @@ def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_curr
         key=checked_key(body.key),
         sets_key="key" in given,
         overwrites=body.replace,
+        uncovers=body.uncover,
         trashed=body.trashed if "trashed" in given else None,
         versions=versions_matched(request),
         is_for_current=is_for_current,

@@ -18,7 +18,7 @@ from common.adapters.sql.images.earlier_versions import move_versions, restore_v
 from common.adapters.sql.images.focus_followers import queue_followers
 from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.image_keys import (
-    leave_without_key,
+    give_way,
     lock_holder,
     waiting_upload,
     withdraw_failed,
@@ -121,7 +121,7 @@ class ImageChanger:
             if holder and holder.is_copy:
                 holder = await waiting_upload(connection, image.owner, new_key) or holder
             if holder and change.replaces(holder):
-                key_moves.check_overwrite(changed, holder)
+                key_moves.check_overwrite(changed, holder, uncovers=change.uncovers)
                 changed = change.succeeding(changed, holder)
                 replaced_id = holder.id
             elif holder:
@@ -131,7 +131,7 @@ class ImageChanger:
                 )
             if holder:
                 hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=holder.id))
-                affected.append(await leave_without_key(db, connection, holder, changed))
+                affected += await give_way(db, connection, holder, changed)
             else:
                 affected += await withdraw_failed(db, connection, image.owner, new_key, image.id)
             changed = key_moves.succeeding(changed, holder)

@@ -41,6 +41,12 @@ async def trash_versions(
     return await _trash(db, connection, key, image_ids, holder_id=image.id)
 
 
+async def trash_all_versions(db: Database, connection: AsyncConnection, heir: Image, key: str) -> list[Upload]:
+    """Trashes all that have had the key which the heir is taking, also copies. Each is then restored on its own."""
+    versions = _replaced(heir, key).with_only_columns(_C.id).where(_C.trashed_at.is_(None))
+    return await _trash(db, connection, key, (await connection.scalars(locking(versions))).all(), holder_id=None)
+
+
 async def restore_versions(db: Database, connection: AsyncConnection, image: Image) -> list[Upload]:
     """Restores the earlier versions that went to the trash with an image, and returns them.
 

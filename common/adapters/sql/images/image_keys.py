@@ -30,7 +30,7 @@ from common.adapters.sql.images.conversions import (
     to_joined_job,
     to_upload,
 )
-from common.adapters.sql.images.earlier_versions import read_versions
+from common.adapters.sql.images.earlier_versions import read_versions, trash_all_versions
 from common.adapters.sql.images.focus_followers import queue_followers
 from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.joins import of_image
@@ -51,6 +51,7 @@ from common.domain.images.key_state import Awaits, Holds, Superseded, key_fields
 from common.domain.images.rendition import AskedBy, ImageStatus, Result
 from common.domain.jobs.job import Job
 from common.domain.sources.fetch import Finding
+from common.domain.visibility.uncovering import hides_more_of_same_file
 from common.domain.wrong_clock import is_far_ahead
 from common.ports.job_store import EndedJob
 
@@ -301,6 +302,23 @@ async def _lock_waiting(connection: AsyncConnection, owner: str, key: str) -> li
     return await read_images(connection, image_ids.all())
 
 
+async def give_way(db: Database, connection: AsyncConnection, holder: Image, heir: Image) -> list[Image]:
+    """Takes the key from its locked holder, for the heir. Returns the images that have changed, the holder first.
+
+    If the heir hides more of the same file, the earlier versions go to the trash, because their links would show that.
+    """
+    changed = {holder.id: await leave_without_key(db, connection, holder, heir)}
+    if hides_more_of_same_file(heir, holder):
+        trashed = await trash_all_versions(db, connection, heir, cast(str, holder.key))
+        changed |= {each.id: each for each in await read_images(connection, [each.id for each in trashed])}
+    return list(changed.values())
+
+
+async def allow_uncovering(connection: AsyncConnection, image_id: UUID) -> None:
+    """Lets a new replacement take its key whatever the holder hides."""
+    await connection.execute(update(IMAGES).where(_C.id == image_id).values(may_uncover=True))
+
+
 async def leave_without_key(db: Database, connection: AsyncConnection, image: Image, heir: Upload | None) -> Image:
     """Keeps a locked holder or replacement as an earlier version, or deletes it if it is a copy that nobody will miss.
 
@@ -371,7 +389,8 @@ async def _contest_key(db: Database, connection: AsyncConnection, image: Image, 
         return True
 
     is_later = accepted[image.id] > accepted[holder.id]
-    if image_keys.takes_key(image, holder, is_later=is_later):
+    may_uncover = bool(await connection.scalar(select(_C.may_uncover).where(_C.id == image.id)))
+    if image_keys.takes_key(image, holder, is_later=is_later, may_uncover=may_uncover):
         return True
     if is_later and image_keys.has_same_file(image, holder):
         # The holder has the same bytes, so it stays, and counts as accepted when the replacement was.
@@ -386,7 +405,7 @@ async def _pass_key(
     heir = image_keys.with_labels(image, holder)
     changed = []
     if holder is not None:
-        changed.append(await leave_without_key(db, connection, holder, heir))
+        changed = await give_way(db, connection, holder, heir)
     else:
         # The holder has gone meanwhile, so caches may remember a 404 for this key.
         await write_invalidation(db, connection, image.owner, image.id, [key])

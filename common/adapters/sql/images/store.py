@@ -29,8 +29,9 @@ from common.adapters.sql.images.deletions import PendingDeletions, deletion_rows
 from common.adapters.sql.images.focus_followers import queue_followers
 from common.adapters.sql.images.hidden_files import find_hidden_file
 from common.adapters.sql.images.image_keys import (
+    allow_uncovering,
     confirm_stored,
-    leave_without_key,
+    give_way,
     lock_holder,
     lock_waiting_version,
     waiting_upload,
@@ -92,6 +93,7 @@ class SqlImageStore:
         *,
         asks_to_replace: bool = False,
         has_default_steps: bool = False,
+        uncovers: bool = False,
     ) -> AddedImage:
         """See `ImageStore.add`. `key` is the request's Idempotency-Key, not the image's key."""
         is_copy = image.copy is not None
@@ -104,7 +106,7 @@ class SqlImageStore:
         async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=is_copy, is_plain=is_plain):
             if is_plain and await self._try_add_plain(image, due_in, max_stored_bytes):
                 return AddedImage(image, displaced=[])
-            request = KeyRequest(image, asks_to_replace, has_default_steps)
+            request = KeyRequest(image, asks_to_replace, has_default_steps, uncovers)
             return await self._add_in_transaction(request, due_in, key, max_stored_bytes, ticket_id)
 
     async def get(self, image_id: UUID) -> Image | None:
@@ -229,7 +231,10 @@ class SqlImageStore:
             if resulting_image.id != image.id:
                 return AddedImage(await confirm_stored(self._db, connection, request, resulting_image), displaced=[])
 
-            return await self._store_new(connection, resulting_image, holder, due_in, max_stored_bytes)
+            added = await self._store_new(connection, resulting_image, holder, due_in, max_stored_bytes)
+            if request.uncovers and resulting_image.is_waiting:
+                await allow_uncovering(connection, image.id)
+            return added
 
     async def _store_new(
         self,
@@ -242,7 +247,7 @@ class SqlImageStore:
         """Inserts an image within its owner's quota. If it gets its key at once, the key's holder loses it first."""
         displaced = []
         if holder and image.key:
-            displaced.append(await leave_without_key(self._db, connection, holder, heir=image))
+            displaced = await give_way(self._db, connection, holder, heir=image)
 
         # A second round is needed only if the file stops being hidden between the two statements.
         while not await self._inserter.try_insert(connection, image, due_in):
