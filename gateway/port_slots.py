@@ -28,9 +28,9 @@ def _methods(
 # need it whatever the load.
 POOLS = {
     "images": _methods(
-        searches="bearing_mark",
-        changes="add add_source_copy change lend_placeholders mark_deleted remove resolve_add take_down "
-        "take_due_deletions",
+        searches="bearing_marks takedown_traces",
+        changes="add add_source_copy change end_taken_down lend_placeholders mark_deleted record_takedown remove "
+        "resolve_add take_due_deletions",
         reads="get job oldest_snapshot upload",
         free="check",
     ),
@@ -95,7 +95,7 @@ POOLS = {
     ),
     "quotas": _methods(searches="preload_quotas", changes="set_quota", reads="own_quotas", free="quota_of"),
     "reports": _methods(searches="figures list_jobs", changes="forget_reports save_report", reads="live_reports"),
-    "audit": _methods(searches="list_entries", changes="add_entries forget_entries", free="keeps_picture_names"),
+    "audit": _methods(searches="list_entries", changes="add_entries forget_entries", free="is_on keeps_picture_names"),
     "names": _methods(searches="find_names names_of", changes="expire_names forget_names remember_name"),
     "blobs": _methods(
         transfers="allow_uploads_from copy delete fetch head is_shared open owner_hash put read sync",

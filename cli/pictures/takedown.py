@@ -98,10 +98,9 @@ def _print_ended(takedown: Takedown) -> None:
         typer.echo(f"{state}: {image['id']}{key}{kind}")
     hidden_file = takedown["hidden_file"]
     sources = "all sources" if hidden_file["binds_all"] else "its sources"
-    typer.echo(
-        f"The account {printable(hidden_file['owner'])} and {sources} refuse the file, "
-        f"until the takedown {hidden_file['image_id']} is lifted."
-    )
+    owner = hidden_file["owner"]
+    refusers = f"The account {printable(owner)} and {sources}" if owner else "All sources"
+    typer.echo(f"{refusers} refuse the file, until the takedown {hidden_file['image_id']} is lifted.")
 
 
 def _print_remaining(takedown: Takedown) -> None:

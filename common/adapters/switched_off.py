@@ -14,6 +14,7 @@ from common.ports.name_store import NameStore
 class SwitchedOffAuditLog:
     """The audit trail with AUDIT_DAYS=0."""
 
+    is_on = False
     keeps_picture_names = False
 
     def __init__(self, audit: AuditLog) -> None:

@@ -63,6 +63,7 @@ class AccountStore(Protocol):
         The names are the account's own, and those last seen with it.
         The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids.
         Audit entries about the account go too. Those that it made elsewhere get an `erased_actor`, and also count.
+        So do an admin's takedowns and the paths' closed files, which stay without any name.
         """
 
     async def wipe_free_space(self) -> None:

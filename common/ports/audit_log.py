@@ -35,6 +35,10 @@ class AuditFilter:
 
 class AuditLog(Protocol):
     @property
+    def is_on(self) -> bool:
+        """Whether entries are kept. A store that writes them with its own change must be told so."""
+
+    @property
     def keeps_picture_names(self) -> bool:
         """Whether new entries may hold the hashes of a picture's file name and keys."""
 

@@ -2,7 +2,7 @@
 
 `ImageStore.add` and `ImageStore.change` refuse them, and a waiting replacement with such a file gets no key.
 `PathStore` keeps them from sources.
-A record outlasts its image. An erasure removes it through AccountStore.
+A record outlasts its image. An erasure removes it through AccountStore, unless it is an admin's takedown.
 """
 
 from collections.abc import Sequence

@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
+from common.domain.accounts.audit import Auditor
 from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage, Deletion
 from common.domain.images.hidden_files import HiddenFile
@@ -58,6 +59,20 @@ class OpenSnapshot:
     application: str
     age_transactions: int
     delays_events: bool  # an event has waited a minute for its transaction to end
+
+
+@dataclass(frozen=True, slots=True)
+class TakedownTraces:
+    """The images that a takedown concerns, whichever attempt has ended them. An id or a digest may occur twice.
+
+    Attributes:
+        key_digests: The `key_digest` of each image key at which they were shown.
+        other_files: An image for each other file among them that is still allowed.
+    """
+
+    image_ids: list[UUID]
+    key_digests: list[str]
+    other_files: list[UUID]
 
 
 class ImageStore(Protocol):
@@ -174,16 +189,26 @@ class ImageStore(Protocol):
         calls, one succeeds.
         """
 
-    async def take_down(self, hidden_file: HiddenFile) -> list[Image]:
-        """Records a hidden file, and ends its images in the same transaction. Returns the images that it has ended.
+    async def record_takedown(self, hidden_file: HiddenFile, auditor: Auditor | None) -> None:
+        """Records a hidden file as taken down, so that none of its images is public from this commit on.
 
-        Those are the owner's images of that file with their earlier versions, and with `binds_all` every source's
-        copies of it. Each goes to the trash as in `change`, but a copy that isn't pinned is deleted. Beyond 200 images,
-        further transactions follow. If the image has a record already, that gets the new one's key and reason.
+        If the image has a record already, that gets the new one's key and reason. The same transaction writes the
+        image's audit entry, unless nothing has changed, or `auditor` is None.
         """
 
-    async def bearing_mark(self, mark_id: UUID, limit: int) -> list[UUID]:
-        """Returns the image of each rendition that draws this watermark, up to `limit`. It leaves out the trash."""
+    async def end_taken_down(self, hidden_file: HiddenFile, auditor: Auditor | None) -> list[Image]:
+        """Ends a batch of a recorded takedown's images, and returns them. Returns none once all have ended.
+
+        They are the owner's images of that file, and with `binds_all` every source's copies of it. Each goes to the
+        trash with its earlier versions and waiting replacements, but a copy that isn't pinned is deleted.
+        The same transaction writes their invalidations, and the audit entries that `record_takedown` hasn't written.
+        """
+
+    async def takedown_traces(self, hidden_file: HiddenFile) -> TakedownTraces:
+        """Finds the file's trashed images with their versions, and its deleted copies while their events last."""
+
+    async def bearing_marks(self, mark_ids: Sequence[UUID], limit: int) -> list[UUID]:
+        """Returns the image of each rendition with one of these watermarks, up to `limit`. It leaves out the trash."""
 
     async def take_due_deletions(self, limit: int, hold: timedelta) -> list[Deletion]:
         """Returns the deletions that have been due for longest, up to `limit`, and makes them due again after `hold`.

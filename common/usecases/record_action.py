@@ -3,13 +3,10 @@
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
-from datetime import UTC, datetime
 from uuid import UUID
 
-from common.domain.accounts.audit import Action, AuditEntry, PictureNames, hash_filename, hash_key
+from common.domain.accounts.audit import Action, Auditor, PictureNames
 from common.domain.accounts.principal import Actor, pseudonym
-from common.domain.ids import uuid7
 from common.domain.images.image import Image, Upload
 from common.errors import Unavailable
 from common.observability.telemetry import current_request_id, log
@@ -58,7 +55,7 @@ async def _versions_beside(ports: Ports, action: Action, image: Image) -> Sequen
     if image.is_copy or (image.own_key is None and image.replaces is None):
         return []
     match action:
-        case Action.IMAGE_TRASH | Action.IMAGE_TAKEDOWN:
+        case Action.IMAGE_TRASH:
             return await ports.keys.trashed_with(image.id)
         case Action.IMAGE_DELETE if not image.is_trashed:
             return await ports.keys.trashed_with(image.id)
@@ -71,8 +68,9 @@ async def _versions_beside(ports: Ports, action: Action, image: Image) -> Sequen
 async def _was_last_trashed(ports: Ports, image_id: UUID) -> bool:
     """Whether the trail's last word on an image is that it went into the trash."""
     entries = await ports.audit.list_entries(AuditFilter(targets=frozenset({str(image_id)})), None, _ENTRIES_READ)
-    moves = [each.action for each in entries if each.action in (Action.IMAGE_TRASH, Action.IMAGE_RESTORE)]
-    return moves[:1] == [Action.IMAGE_TRASH]
+    trashings = Action.IMAGE_TRASH, Action.IMAGE_TAKEDOWN
+    moves = [each.action for each in entries if each.action in (*trashings, Action.IMAGE_RESTORE)]
+    return bool(moves) and moves[0] in trashings
 
 
 async def record_replacement(ports: Ports, actor: Actor, upload: Image, replaced_id: UUID) -> None:
@@ -87,6 +85,10 @@ async def record_replacement(ports: Ports, actor: Actor, upload: Image, replaced
         await record_action(ports, actor, Action.IMAGE_REPLACE, upload.owner, replaced_id, picture)
 
     await asyncio.shield(read_and_record())
+
+
+def auditor_for(ports: Ports, actor: Actor) -> Auditor:
+    return Auditor(actor, current_request_id(), ports.audit.keeps_picture_names)
 
 
 async def record_action(
@@ -104,23 +106,7 @@ async def record_action(
     The write goes on if the caller is cancelled. If it fails, this logs the entry and raises nothing, because the
     change stands.
     """
-    entry = AuditEntry(
-        id=uuid7(),
-        at=datetime.now(UTC),
-        actor=actor.name,
-        actor_account=actor.account,
-        action=action,
-        account=pseudonym(account) if action is Action.ACCOUNT_ERASE else account,
-        target=None if target is None else str(target),
-        request_id=current_request_id(),
-    )
-    if picture and ports.audit.keeps_picture_names:
-        entry = replace(
-            entry,
-            filename_hash=hash_filename(picture.filename),
-            key_hash=hash_key(picture.key) if picture.key else None,
-            old_key_hash=picture.old_name_hash,
-        )
+    entry = auditor_for(ports, actor).entry(action, account, target, picture)
 
     async def write() -> None:
         try:

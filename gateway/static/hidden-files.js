@@ -72,7 +72,7 @@ function line(file) {
   const { reason, created_at, owner, binds_all } = file
   const facts = [
     created_at && make("time", { dateTime: created_at }, when({ created_at })),
-    user().isAdmin && make("span", {}, "Account ", nameTag(owner)),
+    user().isAdmin && (owner ? make("span", {}, "Account ", nameTag(owner)) : make("span", {}, "An erased account")),
     binds_all && make("span", {}, "Taken down by an admin"),
   ]
   const words = make("div", {}, make("strong", {}, make("bdi", {}, nameOf(file))), reason && make("p", { dir: "auto" }, reason), make("small", {}, ...facts))

@@ -8,9 +8,8 @@ from typing import NamedTuple
 from uuid import UUID
 
 from common.dialects.protections import protections_of
-from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
-from common.domain.delivery.cache_tags import tags_to_purge
+from common.domain.delivery.cache_tags import key_digest, tags_of_digests
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Image, Upload
 from common.domain.sources.source import Source
@@ -18,14 +17,11 @@ from common.domain.steps import Watermark
 from common.errors import ImageNotFound
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.ports.catalog import ListFilter
-from common.usecases.announce import announce_images
-from common.usecases.record_action import record_action, record_image_action
+from common.usecases.announce import announce_images, notify
+from common.usecases.record_action import auditor_for
 
 # A site's logo may be on a million pictures. The response names this many of their renditions' images.
 MAX_WATERMARKED = 100
-# How many trashed images of the file, and how many versions of its key, a response takes into account.
-MAX_LISTED = 100
 
 
 class TakenDown(NamedTuple):
@@ -77,59 +73,37 @@ async def take_down(
 
     Raises Unavailable.
     """
-    hidden_file = replace(file, reason=reason or None, binds_all=principal.is_admin)
-    # Shielded, so that a client that gives up costs neither the audit trail's entries nor the announcements.
+    hidden_file = replace(file, reason=reason or None, binds_all=principal.is_admin, is_takedown=True)
+    # Shielded, so that a client that gives up doesn't leave the takedown half done.
     ended = await asyncio.shield(_end_images(ports, principal, hidden_file))
 
-    # A repeat ends nothing, but its caller may have lost the first response.
-    in_trash = ListFilter(owner=hidden_file.owner, sha256=hidden_file.sha256, trashed=True)
-    images: list[Upload] = [*ended, *await ports.catalog.page(in_trash, before=None, limit=MAX_LISTED)]
-    if hidden_file.key:
-        versions = await ports.keys.versions(hidden_file.owner, hidden_file.key, MAX_LISTED, trashed=True)
-        images += [each for each in versions if each.is_trashed]
-
-    mark_ids = list(dict.fromkeys([hidden_file.image_id, *(image.id for image in images)]))
-    watermarked: list[UUID] = []
-    for mark_id in mark_ids:
-        if len(watermarked) < MAX_WATERMARKED:
-            watermarked += await ports.images.bearing_mark(mark_id, MAX_WATERMARKED - len(watermarked))
+    # An earlier attempt may have been cut short, or its response was lost.
+    traces = await ports.images.takedown_traces(hidden_file)
+    image_ids = list(dict.fromkeys([hidden_file.image_id, *(image.id for image in ended), *traces.image_ids]))
+    own_digests = [key_digest(hidden_file.owner, hidden_file.key)] if hidden_file.key else []
+    watermarked = await ports.images.bearing_marks(image_ids, MAX_WATERMARKED)
     return TakenDown(
         hidden_file=await ports.hidden_files.hidden_file(hidden_file.image_id) or hidden_file,
         ended=ended,
-        tags=_tags(link_keys, hidden_file, images),
-        other_files=await _with_allowed_files(ports, hidden_file, images),
+        tags=tags_of_digests(link_keys, image_ids, own_digests + traces.key_digests),
+        other_files=traces.other_files,
         watermarked=list(dict.fromkeys(watermarked)),
         has_more_watermarked=len(watermarked) == MAX_WATERMARKED,
-        watermarking=[source.name for source in sources if _draws_one_of(source, mark_ids)],
+        watermarking=[source.name for source in sources if _draws_one_of(source, image_ids)],
     )
 
 
 async def _end_images(ports: Ports, principal: Principal, hidden_file: HiddenFile) -> list[Image]:
-    ended = await ports.images.take_down(hidden_file)
-    for image in ended:
-        await record_image_action(ports, principal.actor, Action.IMAGE_TAKEDOWN, image)
-    if hidden_file.image_id not in [image.id for image in ended]:
-        # The image was in the trash already, or the file has none. Caches may still have its path.
-        await record_action(ports, principal.actor, Action.IMAGE_TAKEDOWN, hidden_file.owner, hidden_file.image_id)
-        await ports.events.add_invalidation(
-            hidden_file.owner, hidden_file.image_id, [hidden_file.key] if hidden_file.key else []
-        )
-    await announce_images(ports, ended)
+    auditor = auditor_for(ports, principal.actor) if ports.audit.is_on else None
+    await ports.images.record_takedown(hidden_file, auditor)
+    await notify(ports, hidden_file.image_id)
+
+    ended: list[Image] = []
+    while batch := await ports.images.end_taken_down(hidden_file, auditor):
+        await announce_images(ports, batch)
+        ended += batch
     log.info("file taken down", image_id=str(hidden_file.image_id), images=len(ended))
     return ended
-
-
-async def _with_allowed_files(ports: Ports, hidden_file: HiddenFile, images: Sequence[Upload]) -> list[UUID]:
-    """Returns an image for each other file among these, unless that was taken down too."""
-    by_file = {image.sha256: image.id for image in images if image.sha256 != hidden_file.sha256}
-    return [image_id for image_id in by_file.values() if await ports.hidden_files.hidden_file(image_id) is None]
-
-
-def _tags(link_keys: Sequence[bytes], hidden_file: HiddenFile, images: Sequence[Upload]) -> list[str]:
-    tags = tags_to_purge(link_keys, hidden_file.owner, [hidden_file.image_id], [hidden_file.key])
-    for image in images:
-        tags += tags_to_purge(link_keys, image.owner, [image.id], [image.own_key])
-    return list(dict.fromkeys(tags))
 
 
 def _draws_one_of(source: Source, mark_ids: Collection[UUID]) -> bool:

@@ -8,10 +8,11 @@ from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 import pytest
-from sqlalchemy import select, text
+from sqlalchemy import insert, select, text
 
 from cli.access.keys.add_api_key import add_api_key
 from common.adapters.configured_sources import ConfiguredSources
+from common.adapters.sql.images.tables import TRASHED_FILES
 from common.adapters.sql.schema.metadata import METADATA
 from common.domain.accounts.principal import Role
 from common.domain.events.event import EventType
@@ -139,6 +140,8 @@ async def test_every_table_with_an_owner_is_erased_and_others_lose_nothing(world
     objects = dict(world.blobs.objects)
     await fill(world, ALICE, "alice", "hidden")
     await images.resolve_add(image(owner="alice"), -HOUR)
+    closed = {"key_digest": "d", "sha256": "e" * 64, "size_bytes": 1}
+    await images.execute(insert(TRASHED_FILES).values(owner="alice", **closed))  # as 2.1.0 has written it
     await fold_totals(images)
     await images.begin_erasure("nobody")
     owned = {name for name, table in METADATA.tables.items() if any(map(OWNER_COLUMN.search, table.columns.keys()))}
@@ -161,6 +164,10 @@ async def test_every_table_with_an_owner_is_erased_and_others_lose_nothing(world
     (erasure,) = (row for row in after["audit_entries"] if row["action"] == "account.erase")
     assert "alice" not in str(erasure)
     after["audit_entries"].remove(erasure)
+    anonymous = [row for row in after["trashed_files"] if row not in before["trashed_files"]]
+    assert {row["owner"] for row in anonymous} == {""}
+    assert closed | {"owner": ""} in anonymous
+    after["trashed_files"] = [row for row in after["trashed_files"] if row not in anonymous]
     assert {name: sorted(map(str, rows)) for name, rows in after.items()} == {
         name: sorted(map(str, rows)) for name, rows in before.items()
     }

@@ -107,7 +107,13 @@ def changes_of(images, rows):
         return change(picture, replace(WINDOW, key=key, sets_key=True, overwrites=True))
 
     def take_down(picture):
-        return lambda: images.take_down(HiddenFile.of(picture.image, datetime.now(UTC)))
+        async def run():
+            hidden_file = HiddenFile.of(picture.image, datetime.now(UTC))
+            await images.record_takedown(hidden_file, None)
+            while await images.end_taken_down(hidden_file, None):
+                pass
+
+        return run
 
     def claim_image():
         return images.claim_others(with_rendition(rows.cat.waiting, id=rows.cat.failed.id), HOUR)

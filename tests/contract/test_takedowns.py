@@ -1,8 +1,10 @@
 """A takedown ends a file wherever its account shows it, and the trash doesn't bring the same file back."""
 
 import pytest
+from sqlalchemy import select, update
 
 from common.adapters.sql.images import takedowns
+from common.adapters.sql.images.tables import TRASHED_FILES
 from tests.contract.keyed_images import on_sql
 from tests.support.gateway import ADMIN, ALICE, BOB, slug
 from tests.support.pictures import photo_jpeg
@@ -203,9 +205,32 @@ async def test_a_trashed_upload_is_not_sent_unchanged_from_the_origin(alice):
     assert await alice.statuses("/s/shop/a.pdf") == [404]
 
 
-async def test_a_path_remembers_its_file_after_an_erasure(alice, images):
-    image = await alice.change(await alice.upload(), trashed=True)
+async def erase_alice(images):
     await images.begin_erasure("alice")
-    while await images.remove_records("alice", 100):
+    while await images.remove_records("alice", 1):
         pass
+
+
+async def test_an_erasure_keeps_a_paths_closed_files_without_the_name(alice, images):
+    image = await alice.change(await alice.upload(), trashed=True)
+    await images.execute(update(TRASHED_FILES).values(owner="alice"))  # as 2.1.0 has written it
+    await erase_alice(images)
+    rows = await images.database.scan(select(TRASHED_FILES.c.owner, TRASHED_FILES.c.sha256))
+    assert rows.all() == [("", image["sha256"])]
     assert await images.is_closed("alice", KEY, image["sha256"])
+
+
+async def test_only_an_admins_takedown_outlasts_the_erasure_until_it_is_lifted(alice, images):
+    image = await alice.upload()
+    await alice.take_down(image, ADMIN, reason="Alice's neighbour has complained")
+    await alice.take_down(await alice.upload(NEW, key="other.jpg"))
+
+    await erase_alice(images)
+
+    assert await alice.statuses(OF_BOB) == [404]
+    [record] = (await alice.http.get("/api/v1/hidden-files?owner=*", headers=ADMIN)).json()["items"]
+    assert (record["image_id"], record["owner"], record["key"], record["reason"]) == (image["id"], "", None, None)
+    assert (await lift(alice, image, BOB)).status_code == 404
+    assert (await lift(alice, image, ADMIN)).status_code == 200
+    alice.restart()
+    assert await alice.statuses("/s/press/unseen.jpg") == [200]

@@ -1,13 +1,16 @@
 """The audit trail: who deleted an image, or made a key."""
 
 import hashlib
-from dataclasses import dataclass
-from datetime import datetime
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from enum import StrEnum
+from typing import Self
 from uuid import UUID
 
 from common.domain.accounts.names import fold_case
-from common.domain.accounts.principal import pseudonym
+from common.domain.accounts.principal import Actor, pseudonym
+from common.domain.ids import uuid7
+from common.domain.images.image import Upload
 
 
 class Action(StrEnum):
@@ -65,11 +68,46 @@ class PictureNames:
     old_key: str | None = None
     old_filename: str | None = None
 
+    @classmethod
+    def of(cls, image: Upload) -> Self:
+        return cls(image.filename, image.key_state.key)
+
     @property
     def old_name_hash(self) -> str | None:
         if self.old_filename is not None:
             return hash_filename(self.old_filename)
         return hash_key(self.old_key) if self.old_key else None
+
+
+@dataclass(frozen=True, slots=True)
+class Auditor:
+    """Makes the entries for the changes of one request."""
+
+    actor: Actor
+    request_id: str | None
+    keeps_picture_names: bool
+
+    def entry(
+        self, action: Action, account: str, target: UUID | str | None, picture: PictureNames | None
+    ) -> AuditEntry:
+        entry = AuditEntry(
+            id=uuid7(),
+            at=datetime.now(UTC),
+            actor=self.actor.name,
+            actor_account=self.actor.account,
+            action=action,
+            account=pseudonym(account) if action is Action.ACCOUNT_ERASE else account,
+            target=None if target is None else str(target),
+            request_id=self.request_id,
+        )
+        if picture is None or not self.keeps_picture_names:
+            return entry
+        return replace(
+            entry,
+            filename_hash=hash_filename(picture.filename),
+            key_hash=hash_key(picture.key) if picture.key else None,
+            old_key_hash=picture.old_name_hash,
+        )
 
 
 def hash_key(key: str) -> str:

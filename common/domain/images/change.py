@@ -27,7 +27,7 @@ class Change:
     `is_for_current`: the image must not be an earlier version.
     `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
     `uncovers`: the image needn't hide what that upload does.
-    `is_takedown`: even a source's copy goes to the trash. `room`: the limits for crops that follow a new focus.
+    `room`: the limits for crops that follow a new focus.
     """
 
     filename: str | None = None
@@ -40,7 +40,6 @@ class Change:
     is_readable: bool = False
     overwrites: bool = False
     uncovers: bool = False
-    is_takedown: bool = False
     room: Room = field(default_factory=Room)
 
     @property
@@ -104,6 +103,5 @@ class Change:
     def _with_trash_state(self, image: Image, now: datetime) -> Image:
         if not self.trashed:
             return key_moves.restored(image)
-        if not self.is_takedown:
-            key_moves.check_may_be_trashed(image)
+        key_moves.check_may_be_trashed(image)
         return key_moves.trashed(image, now)

@@ -14,6 +14,8 @@ from common.errors import FileHidden
 
 HIDDEN_FILES = "/api/v1/hidden-files"
 LONGEST_REASON = 1000
+# The owner of a record that has outlasted its account.
+ERASED_OWNER = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,7 +30,8 @@ class HiddenFile:
         size_bytes: None if the file was deleted before revision 0064. A file that a source sends unchanged is hashed
             only if it has this size.
         key: The image key at which a takedown has ended the file. No file of an origin is shown at that path.
-        binds_all: An admin has taken the file down, so it binds the sources of every account.
+        binds_all: An admin has taken the file down, so it binds the sources of every account. It then outlasts the
+            erasure of its own account, with ERASED_OWNER, and without its key and reason.
         is_takedown: No image of the file is public, even before it has reached the trash. False before revision 0073.
         created_at: None if it was recorded before revision 0064.
     """

@@ -27,7 +27,7 @@ class HiddenFileResource(BaseModel):
     """A file that an account refuses, or has just allowed. `sha256` is null if the service doesn't know it."""
 
     image_id: UUID
-    owner: str
+    owner: str = Field(description="empty if an admin's takedown has outlasted the erasure of its account")
     sha256: str | None
     key: str | None = Field(description="the image key whose path a takedown has blocked")
     reason: str | None

@@ -238,7 +238,10 @@ async def walk_takedowns(site):
     image = site.body["id"]
     taken_down = by("user:carol", image, "image.takedown")
     assert await site.send("POST", f"{IMAGES}/{image}/takedown") == taken_down
-    assert await site.send("POST", "/api/v1/takedowns", json={"url": f"/i/any/{image}/flip"}) == taken_down
+    assert (
+        await site.send("POST", "/api/v1/takedowns", json={"url": f"/i/any/{image}/flip", "reason": "A letter"})
+        == taken_down
+    )
 
 
 async def walk_webhooks(site):

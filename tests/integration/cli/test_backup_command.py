@@ -68,12 +68,12 @@ def test_backup_keeps_the_audit_trail_and_names(data, target):
 
 
 def test_backup_keeps_hidden_files(data, target):
-    hidden = HiddenFile(image_id=uuid4(), owner="alice", sha256="a" * 64)
+    hidden = HiddenFile(image_id=uuid4(), owner="alice", sha256="a" * 64, is_takedown=True)
     data.run(lambda _, ports: ports.hidden_files.add_hidden_file(hidden))
 
     assert back_up(data, target).returncode == 0
 
-    assert query(target, "SELECT owner, sha256 FROM hidden_files") == [("alice", hidden.sha256)]
+    assert query(target, "SELECT owner, sha256, is_takedown FROM hidden_files") == [("alice", hidden.sha256, 1)]
 
 
 def test_lost_copy_fails_a_backup_only_if_it_has_the_owners_work(data, target):

@@ -134,7 +134,7 @@ def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     data.run(lambda _, ports: ports.audit.add_entries([entry]))
     first = data.add(b"first")
     second = data.add(b"second")
-    hidden = HiddenFile(image_id=uuid4(), owner="alice", sha256="a" * 64)
+    hidden = HiddenFile(image_id=uuid4(), owner="alice", sha256="a" * 64, is_takedown=True)
     data.run(lambda _, ports: ports.hidden_files.add_hidden_file(hidden))
     unfinished = data.add(b"third", is_processed=False)
     data.run(lambda _, ports: ports.images.change(second, None, Change(key="c.jpg", sets_key=True, trashed=True)))

@@ -652,7 +652,7 @@ READ_ONLY = {
     "upkeep.databases_with_changed_collation",
     "upkeep.database_id",
     "upkeep.has_claim",
-    *("hidden_files.blocking", "images.bearing_mark", "renditions.linked"),
+    *("hidden_files.blocking", "images.bearing_marks", "images.takedown_traces", "renditions.linked"),
     "upkeep.known_images",
     "upkeep.has_search_index",
     "upkeep.retention_clock",
@@ -698,8 +698,8 @@ APART |= {"keys.mark_linked"}
 # Each is one statement that can be repeated: see tests/contract/test_hidden_files.py.
 APART |= {"hidden_files.add_hidden_file", "hidden_files.hidden_file", "hidden_files.remove_hidden_file"}
 APART |= {"hidden_files.list_hidden_files"}
-# It only writes rows, in transactions, and can be repeated: see tests/contract/test_takedowns.py.
-APART |= {"images.take_down"}
+# These only write rows, in transactions, and can be repeated: see tests/contract/test_takedowns.py.
+APART |= {"images.record_takedown", "images.end_taken_down"}
 # This changes nothing that a killed process could lose, see test_keep_copy.py.
 APART |= {"blobs.sync"}
 # If this is lost, the image's next new variant lends its placeholder.

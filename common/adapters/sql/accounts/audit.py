@@ -21,6 +21,8 @@ _A = AUDIT_ENTRIES.c
 
 
 class SqlAuditLog:
+    is_on = True
+
     def __init__(self, database: Database, *, keeps_picture_names: bool = True) -> None:
         self._db = database
         self.keeps_picture_names = keeps_picture_names

@@ -24,6 +24,7 @@ from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.accounts.ticket import Ticket
 from common.domain.events.event import EventType
 from common.domain.images.deletion import DeletedImage
+from common.domain.images.hidden_files import ERASED_OWNER
 
 _C = IMAGES.c
 _D = DELIVERIES.c
@@ -32,6 +33,12 @@ _TELLS_OF_DELETION = _D.type.in_([EventType.IMAGE_DELETED, EventType.IMAGE_INVAL
 # Millions may wait for a dead receiver, too many for one transaction. The rest stop when the webhook goes.
 _MAX_CANCELLED_DELIVERIES = 20_000
 _LATE_ENTRIES_AT_ONCE = 1000
+# The rows of these tables may outlast their account, because removing them would make a file public. They get these
+# values, after which they hold only ids and digests.
+_ANONYMOUS: dict[Table, dict[str, str | None]] = {
+    HIDDEN_FILES: {"owner": ERASED_OWNER, "key": None, "reason": None},
+    TRASHED_FILES: {"owner": ERASED_OWNER},
+}
 
 
 class SqlAccountStore:
@@ -54,7 +61,8 @@ class SqlAccountStore:
             _C.owner == account,
             DELETIONS.c.owner == account,
             TICKETS.c.owner == account,
-            *(records[each] for each in (API_KEYS, NAMES, QUOTAS, HIDDEN_FILES, TRASHED_FILES, WEBHOOKS, EVENTS)),
+            *(records[each] for each in (API_KEYS, NAMES, QUOTAS, WEBHOOKS, EVENTS)),
+            *(table.c.owner == account for table in _ANONYMOUS),
         ]
         return await self._is_true(or_(*(exists().where(each) for each in conditions), is_in_trail(account)))
 
@@ -111,6 +119,14 @@ class SqlAccountStore:
                 async with self._db.transaction() as connection:
                     await connection.execute(removing, rows)
                 return len(rows)
+        return await self._anonymize(account, limit)
+
+    async def _anonymize(self, account: str, limit: int) -> int:
+        for table, values in _ANONYMOUS.items():
+            owned = select(*table.primary_key).where(table.c.owner == account, _is_erasing(account)).limit(limit)
+            changing = update(table).where(tuple_(*table.primary_key).in_(owned.correlate(None))).values(values)
+            if count := (await self._db.execute(changing)).rowcount:
+                return count
         return 0
 
     async def wipe_free_space(self) -> None:
@@ -165,8 +181,7 @@ def _records_of(account: str) -> dict[Table, ColumnElement[bool]]:
         NAMES: (NAMES.c.subject == account) | (NAMES.c.account == account),
         QUOTAS: QUOTAS.c.account == account,
         KEYS: KEYS.c.owner == account,
-        HIDDEN_FILES: HIDDEN_FILES.c.owner == account,
-        TRASHED_FILES: TRASHED_FILES.c.owner == account,
+        HIDDEN_FILES: (HIDDEN_FILES.c.owner == account) & ~HIDDEN_FILES.c.binds_all,
         WEBHOOKS: (_W.owner == account) | (_W.created_by == account),
         DELIVERIES: (_D.owner == account) & ~(is_for_others & has_only_ids),
         EVENTS: (EVENTS.c.owner == account) & (EVENTS.c.type != EventType.IMAGE_DELETED),

@@ -23,7 +23,7 @@ class EventRow(SQLModel, table=True):
 
     Events are in the order of `position` and `id`. On PostgreSQL, `position` is the number of the transaction that
     wrote the event.
-    `row_id`: the row of the rendition that became final.
+    `row_id`: the row of the rendition that became final, or the hidden file whose takedown has ended the image.
     `key_digests`: separated by spaces. Only `image.invalidated` has them, which `write_invalidation` in log.py writes.
     """
 

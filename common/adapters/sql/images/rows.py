@@ -154,7 +154,7 @@ async def mark_rows_deleted(
     rows = (await connection.execute(locking(select(IMAGES).where(is_chosen, ~_I.deleted)))).mappings().all()
     if not rows:
         return None
-    [deleted] = await _delete_locked(db, connection, rows, due_in)
+    [deleted] = await delete_locked(db, connection, rows, due_in)
     image = deleted.image
     await write_invalidation(db, connection, image.owner, image.id, [image.key])
     return deleted
@@ -171,7 +171,7 @@ async def mark_many_deleted(
     if not image_ids:
         return []
     rows = await connection.execute(select(IMAGES).where(_I.id.in_(image_ids)).order_by(_I.id))
-    deleted = await _delete_locked(db, connection, rows.mappings().all(), due_in)
+    deleted = await delete_locked(db, connection, rows.mappings().all(), due_in)
     await write_invalidations(db, connection, [each.image for each in deleted])
     return deleted
 
@@ -182,7 +182,7 @@ async def discard(db: Database, connection: AsyncConnection, image_id: UUID) -> 
     return cast(DeletedImage, deleted).image
 
 
-async def _delete_locked(
+async def delete_locked(
     db: Database, connection: AsyncConnection, image_rows: Sequence[Row], due_in: timedelta
 ) -> list[DeletedImage]:
     """Replaces the renditions of locked images by deletions, and marks the images as deleted."""

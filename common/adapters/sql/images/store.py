@@ -11,7 +11,7 @@ There are two kinds of key. An image's key (`image.key`) is its owner's name for
 its holder. An Idempotency-Key identifies a request, so that a client can safely send it again.
 """
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Mapping, Sequence
 from datetime import timedelta
 from typing import cast
 from uuid import UUID
@@ -41,6 +41,7 @@ from common.adapters.sql.images.owner_limits import OwnerLimiter
 from common.adapters.sql.images.placeholders import PlaceholderLender
 from common.adapters.sql.images.rows import read_image, selecting_image, selecting_job
 from common.adapters.sql.images.tables import IMAGES, KEY_LIFE, KEYS
+from common.adapters.sql.images.takedown_traces import bearing_marks, find_traces
 from common.adapters.sql.images.takedowns import Takedowns
 from common.adapters.sql.images.upload_quota import UploadQuota
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
@@ -48,6 +49,7 @@ from common.adapters.sql.jobs.states import OF_IMAGE
 from common.adapters.sql.schema.major_version import refuse_later_major
 from common.adapters.sql.schema.migrate import current_revision, head_revision
 from common.adapters.sql.sources.new_copies import CopyBatch
+from common.domain.accounts.audit import Auditor
 from common.domain.diagnosis import Diagnosis
 from common.domain.images import hidden_files
 from common.domain.images.change import Change
@@ -59,7 +61,7 @@ from common.domain.images.key_request import KeyRequest
 from common.domain.images.rendition import PictureFile
 from common.domain.jobs.job import Job
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
-from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot
+from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot, TakedownTraces
 
 _C = IMAGES.c
 
@@ -76,7 +78,7 @@ class SqlImageStore:
         self._placeholders = PlaceholderLender(database)
         self._inserter = ImageInserter(database)
         self._changer = ImageChanger(database)
-        self._takedowns = Takedowns(database, self._changer)
+        self._takedowns = Takedowns(database)
         self._deletions = PendingDeletions(database)
 
         self._select_image = database.prepared(selecting_image(is_postgres=database.is_postgres))
@@ -131,11 +133,17 @@ class SqlImageStore:
     ) -> DeletedImage | None:
         return await self._changer.mark_deleted(image_id, owner, due_in, spared)
 
-    async def take_down(self, hidden_file: HiddenFile) -> list[Image]:
-        return await self._takedowns.take_down(hidden_file)
+    async def record_takedown(self, hidden_file: HiddenFile, auditor: Auditor | None) -> None:
+        await self._takedowns.record(hidden_file, auditor)
 
-    async def bearing_mark(self, mark_id: UUID, limit: int) -> list[UUID]:
-        return await self._takedowns.bearing_mark(mark_id, limit)
+    async def end_taken_down(self, hidden_file: HiddenFile, auditor: Auditor | None) -> list[Image]:
+        return await self._takedowns.end_batch(hidden_file, auditor)
+
+    async def takedown_traces(self, hidden_file: HiddenFile) -> TakedownTraces:
+        return await find_traces(self._db, hidden_file)
+
+    async def bearing_marks(self, mark_ids: Sequence[UUID], limit: int) -> list[UUID]:
+        return await bearing_marks(self._db, mark_ids, limit)
 
     async def take_due_deletions(self, limit: int, hold: timedelta) -> list[Deletion]:
         return await self._deletions.take_due(limit, hold)
