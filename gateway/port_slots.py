@@ -31,7 +31,7 @@ POOLS = {
         searches="bearing_marks takedown_traces",
         changes="add add_source_copy change end_taken_down lend_placeholders mark_deleted record_takedown remove "
         "resolve_add take_due_deletions",
-        reads="get job oldest_snapshot upload",
+        reads="get job oldest_snapshot upload viewed",
         free="check",
     ),
     "renditions": _methods(changes="add_rendition retry_renditions", reads="linked rendition"),

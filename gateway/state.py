@@ -80,7 +80,7 @@ class Gateway:
         self.sources = SourcePictures(
             ports, self.limits, self.uploads, settings.import_seconds, self.stopping, settings.named_sources.values()
         )
-        self.files = SourceFiles(ports, self.limits)
+        self.files = SourceFiles(ports, self.limits, self.sources.records, self.sources.lookups)
         self.variant_files = VariantFiles(ports, self.limits)
         self.trial_access = TrialAccess(settings.named_sources.values() if settings.mode == "embedded" else ())
         self.previews = Previews(ports, self.limits, self.renditions, self.stopping)

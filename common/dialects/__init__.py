@@ -21,7 +21,8 @@ from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing
 from common.domain.sources.optimizations import Optimizations
 from common.domain.steps.arguments import Point
-from common.domain.visibility.viewers import Standing, Viewed
+from common.domain.visibility.hiding import Binding
+from common.domain.visibility.viewers import Viewed
 from common.formats import Format, Size
 
 Json = dict[str, object]
@@ -78,7 +79,7 @@ class Original:
         is_photo: The picture is a WebP or an AVIF that may be sent as a JPEG to a client that accepts neither.
         orientation: EXIF's orientation if the URL wants it undone, and otherwise 1.
         duration: The length of a video, in seconds.
-        standing: What the image itself says about who may see it.
+        bindings: What the image's own renditions hide from its path.
     """
 
     kind: Format
@@ -88,15 +89,15 @@ class Original:
     is_photo: bool = False
     orientation: int = 1
     duration: float | None = None
-    standing: Standing = Standing()  # noqa: RUF009 - a NamedTuple is immutable
+    bindings: tuple[Binding, ...] = ()
 
     @classmethod
     def of(cls, image: Viewed, orientation: int = 1) -> Self:
         """Returns the original of a picture that somebody will get."""
-        return cls.of_file(image, image.standing, orientation)
+        return cls.of_file(image, image.standing.bindings, orientation)
 
     @classmethod
-    def of_file(cls, upload: Upload, standing: Standing = Standing(), orientation: int = 1) -> Self:  # noqa: B008
+    def of_file(cls, upload: Upload, bindings: tuple[Binding, ...] = (), orientation: int = 1) -> Self:
         """Returns the original for a question about sizes or formats. By default, it hides nothing."""
         return cls(
             Format(upload.content_type),
@@ -105,7 +106,7 @@ class Original:
             upload.focus,
             orientation=orientation,
             duration=upload.duration,
-            standing=standing,
+            bindings=bindings,
         )
 
 

@@ -1,4 +1,4 @@
-"""Refuses a watermark that would show what its own source or its own first rendition hides.
+"""Refuses a watermark that would show what its own source or its own renditions hide.
 
 A watermark is drawn from the original, so their steps don't apply to it. A watermark that the operator has named in the
 settings is meant to be shown whole.
@@ -10,7 +10,7 @@ from common.dialects.parsed_request import ParsedRequest
 from common.dialects.protections import all_protections, protections_of
 from common.domain.sources.source import Source
 from common.domain.steps import Watermark
-from common.domain.visibility.viewers import View, Viewed, view_of
+from common.domain.visibility.viewers import Standing, View, Viewed, view_of
 from common.errors import InvalidParameter
 
 
@@ -19,7 +19,7 @@ def check_mark_at_path(request: ParsedRequest, step: Watermark, image: Viewed, i
     mark = request.options.marks[index]
     holder = request.mark_paths[index].source
     if not (mark.is_from_settings or mark.address in _default_addresses(holder)):
-        _check(step, request.view_of_mark(image.standing.while_public(), holder))
+        _check(step, request.view_of_mark(Standing.public(image.standing.bindings), holder))
 
 
 def check_mark_by_id(request: ParsedRequest, step: Watermark, image: Viewed, sources: Collection[Source]) -> None:
@@ -27,7 +27,7 @@ def check_mark_by_id(request: ParsedRequest, step: Watermark, image: Viewed, sou
 
     Raises InvalidParameter.
     """
-    standing = image.standing.while_public()
+    standing = Standing.public(image.standing.bindings)
     if not _is_default(image, request.source):
         _check(step, view_of(request.viewer, standing))
     for holder in sources:
@@ -49,7 +49,7 @@ def _check(step: Watermark, view: View) -> None:
     if view.hidden_by_upload - {step.hides}:
         raise InvalidParameter(
             "watermark",
-            "its first rendition hides a part of it, which a watermark would show. "
+            "one of its renditions hides a part of it, which a watermark would show. "
             "Upload that rendition's picture as the watermark",
         )
     if view.hides - {step.hides}:

@@ -103,7 +103,7 @@ class ParsedRequest:
 
         Raises InvalidProcessing, InvalidParameter and InvalidLink.
         """
-        view = self.view(original.standing.while_public())
+        view = self.view(Standing.public(original.bindings))
         # A URL may refer to the pixels as the file stores them, before EXIF's orientation is applied.
         stored = as_stored(original)
         requested = self._requested_processing(stored)
@@ -219,7 +219,7 @@ class ParsedRequest:
 
     def _hides_faces_in_mark(self, mark_source: Source) -> bool:
         """Returns whether the faces in a watermark from this source must be hidden."""
-        covers = self.view_of_mark(Standing(), mark_source).covers
+        covers = self.view_of_mark(Standing.public(bindings=()), mark_source).covers
         if mark_source is self.source:
             # The source's default `steps` may draw a logo beside their `redact:faces`, which isn't meant for that logo.
             return any(cover.switch is Switch.FACES for cover in covers)

@@ -16,6 +16,7 @@ from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey, Image, Upload
 from common.domain.images.rendition import PictureFile
 from common.domain.jobs.job import Job
+from common.domain.visibility.viewers import Viewed
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +142,9 @@ class ImageStore(Protocol):
 
     async def upload(self, image_id: UUID) -> Upload | None:
         """Returns an image's upload, without reading its renditions."""
+
+    async def viewed(self, image_id: UUID) -> Viewed | None:
+        """Returns an image with all that decides who may see it."""
 
     async def job(self, job_id: UUID) -> Job | None:
         """Returns one job, without reading the image's others.

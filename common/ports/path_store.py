@@ -23,20 +23,37 @@ PURGES_KEPT = timedelta(days=1)
 
 
 class PathState(NamedTuple):
-    """What the database knows of a path.
+    """What the database knows of a path. Times are by its clock.
 
-    `holder`: the image that has the path's key. `purged_at`: the path's last purge. Both times are by the database's
-    clock. `is_blocked`: a takedown keeps every file of the origin from this path.
+    Attributes:
+        holder: The image that has the path's key.
+        purged_at: The path's last purge.
+        has_takedown: A file was taken down at this path.
+        remembers_files: Some file was closed at this path. `refused_hashes` tells which.
+        has_labels: The owner has labelled the holder.
     """
 
     holder: Viewed | None
     now: datetime
-    purged_at: datetime | None = None
-    is_blocked: bool = False
+    purged_at: datetime | None
+    has_takedown: bool
+    remembers_files: bool
+    has_labels: bool
 
     @property
     def has_upload(self) -> bool:
         return self.holder is not None and not self.holder.is_copy
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether the path shows nothing, whatever the origin has. Only an upload can take a takedown's place."""
+        return self.has_takedown and not self.has_upload
+
+    @property
+    def binds_all_spellings(self) -> bool:
+        """Whether this state holds however the path is written, with any query, and wherever a link leads from it."""
+        is_restricted = self.holder is not None and self.holder.standing.restricts_path
+        return self.has_upload or self.has_takedown or is_restricted
 
 
 class Committed(NamedTuple):
@@ -54,8 +71,8 @@ class PathStore(Protocol):
     async def look_up(self, owner: str, key: str) -> PathState:
         """Reads the path's state in one query."""
 
-    async def refused_hashes(self, owner: str, key: str, size_bytes: int) -> set[str]:
-        """Returns the hashes of the files of this size that the path refuses."""
+    async def refused_hashes(self, owner: str, key: str, size_bytes: int | None) -> set[str]:
+        """Returns the hashes of the files of this size that the path refuses. Without a size, those it remembers."""
 
     async def is_closed(self, owner: str, key: str | None, sha256: str) -> bool:
         """Whether a repeated import of this file would publish what its owner has closed.

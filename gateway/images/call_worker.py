@@ -19,6 +19,7 @@ from common.domain.jobs.job import Check, Lane
 from common.domain.processings.processing import Processing, parse
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import VariantId
+from common.domain.visibility.viewers import Viewed
 from common.errors import FileLost, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -122,7 +123,7 @@ async def render_on_worker(
     Raises:
         InvalidProcessing, RateLimited, Unavailable, and what `located_original` does.
     """
-    marks: list[Upload] = []
+    marks: list[Viewed] = []
     if steps.marks:
         marks = await check_marks(paid_ports(ports, limits, call.payer), image.owner, [steps], operators_marks)
     if policy:
@@ -191,7 +192,7 @@ async def measure_on_worker(
 
 
 async def _admit(
-    ports: Ports, call: WorkerCall, image: Upload, steps: Processing, policy: RenditionPolicy, marks: list[Upload]
+    ports: Ports, call: WorkerCall, image: Upload, steps: Processing, policy: RenditionPolicy, marks: list[Viewed]
 ) -> None:
     """Checks that the policy allows the picture and that the disk has room, and then pays its estimated cost."""
     size_bytes = expected_bytes_of(image, steps, policy, sizes_of(marks))
@@ -223,7 +224,7 @@ async def _in_slot(ports: Ports, limits: WorkLimits, call: WorkerCall) -> AsyncI
 
 
 async def _store_marks(
-    ports: Ports, limits: WorkLimits, payer: Payer, marks: list[Upload]
+    ports: Ports, limits: WorkLimits, payer: Payer, marks: list[Viewed]
 ) -> tuple[UUID, ...] | Failure:
     """Puts watermarks that come from a source into the object store, where workers read them.
 

@@ -6,7 +6,7 @@ from uuid import UUID
 from common.domain.images.image import Upload
 from common.domain.processings.cost import MarkSizes
 from common.domain.processings.processing import Processing
-from common.domain.visibility.viewers import LINK_HOLDER, Standing, view_of
+from common.domain.visibility.viewers import LINK_HOLDER, Viewed, view_of
 from common.errors import FileLost, ImageNotFound, InvalidProcessing
 from common.formats import Format
 from common.ports import Ports
@@ -16,7 +16,7 @@ from gateway.images.copy_files import LOST, keep_original
 
 async def check_marks(
     ports: Ports, owner: str, processings: Iterable[Processing], operators_marks: Collection[UUID] = ()
-) -> list[Upload]:
+) -> list[Viewed]:
     """Returns the watermarks of these processings, each once.
 
     Raises InvalidProcessing unless each is an image of this owner, or one of `operators_marks`. Somebody else's looks
@@ -25,7 +25,8 @@ async def check_marks(
     """
     marks = []
     for mark_id in dict.fromkeys(mark_id for steps in processings for mark_id in steps.marks):
-        if (mark := await find_mark(ports, None if mark_id in operators_marks else owner, mark_id)) is None:
+        mark = await ports.images.viewed(mark_id)
+        if mark is None or (mark.owner != owner and mark_id not in operators_marks):
             raise InvalidProcessing(
                 f"watermark:{mark_id}: the picture's owner has no image with this id. "
                 "Upload the mark with the same account, and use the id of that upload."
@@ -35,12 +36,19 @@ async def check_marks(
     return marks
 
 
-def _check_public(mark: Upload) -> None:
+def _check_public(mark: Viewed) -> None:
     try:
-        view_of(LINK_HOLDER, Standing.of(mark, first_processings=()))
+        view_of(LINK_HOLDER, mark.standing)
     except ImageNotFound:
-        advice = "is in the trash. Restore it" if mark.is_trashed else "isn't public now. Change its window"
-        raise InvalidProcessing(f"watermark:{mark.id}: this image {advice}, or use another mark.") from None
+        raise InvalidProcessing(f"watermark:{mark.id}: this image {_advice(mark)}, or use another mark.") from None
+
+
+def _advice(mark: Viewed) -> str:
+    if mark.standing.is_trashed:
+        return "is in the trash. Restore it"
+    if mark.standing.is_refused:
+        return "has a file that was taken down or closed. Publish that file again"
+    return "isn't public now. Change its window"
 
 
 def sizes_of(marks: Iterable[Upload]) -> MarkSizes:

@@ -20,7 +20,8 @@ from common.domain.images.focus_followers import steps_for
 from common.domain.images.image import Image
 from common.domain.processings.focus import check_has_point
 from common.domain.visibility.missed_areas import check_new_areas
-from common.errors import ImageNotFound, ImageTrashed, InvalidLink
+from common.domain.visibility.viewers import LINK_MAKER, Standing, view_of
+from common.errors import ImageNotFound, InvalidLink
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import (
@@ -62,8 +63,7 @@ async def check_link(
 
     A stored picture needs no watermark any more, so it can still be linked after that was deleted.
     """
-    if image.is_trashed:
-        raise ImageTrashed
+    view_of(LINK_MAKER, Standing.for_owner(image))
     steps, picks_format = parse_link_steps(processing)
     if not is_preset:
         check_new_areas(steps, image)

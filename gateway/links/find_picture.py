@@ -17,14 +17,14 @@ from uuid import UUID
 
 from common.domain.accounts.payer import ANY_VISITOR, Party, Payer
 from common.domain.delivery.link import Link, seconds_left
-from common.domain.images.image import Priority, Upload
+from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus, Rendition
 from common.domain.jobs.job import Job
 from common.domain.jobs.turn_cost import estimated_seconds
 from common.domain.processings.processing import Processing, parse
 from common.domain.sources.variant import SMALL_BYTES
 from common.domain.steps.plugin import AbsentStep
-from common.domain.visibility.viewers import PRIVATE_LINK_HOLDER, Standing, Viewed, Viewer, view_of
+from common.domain.visibility.viewers import PRIVATE_LINK_HOLDER, Standing, View, Viewed, Viewer, view_of
 from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, TooManyRenditions, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -106,7 +106,7 @@ class LinkedPictures:
     async def find(self, client: Client, link: Link, viewer: Viewer) -> LinkedPicture:
         """Returns the link's picture once its rendition is final.
 
-        No picture is made or awaited for a viewer who may not see it. The caller still has to ask `view_of` about the
+        No picture is made or awaited for a viewer who may not see it. The caller still has to ask `view` about the
         result, because a window may close at any moment.
 
         Raises LinkExpired, ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable after
@@ -114,10 +114,11 @@ class LinkedPictures:
         """
         if link.expires_at:
             seconds_left(link.expires_at)
-        picture = await self._find(client, link, viewer)
-        if picture.rendition.owner in self._limits.erasing:
-            raise ImageNotFound
-        return picture
+        return await self._find(client, link, viewer)
+
+    def view(self, viewer: Viewer, picture: LinkedPicture) -> View:
+        """Returns what the viewer gets of the picture now. Raises ImageNotFound."""
+        return view_of(viewer, picture.standing.during(self._limits.erasing, picture.rendition.owner))
 
     def forget(self, picture: LinkedPicture) -> None:
         """Makes the next request read the picture's row and object again."""
@@ -168,7 +169,7 @@ class LinkedPictures:
         picture: LinkedPicture = cached if cached else await waiting.wait_for(self._queries, key)
         if picture.is_final:
             return picture
-        view_of(viewer, picture.standing)
+        self.view(viewer, picture)
         async with self._limits.waits.slot(Payer(picture.rendition.owner, Party.VISITORS)):
             return await waiting.wait_for(self._waits, key)
 
@@ -257,9 +258,8 @@ class LinkedPictures:
                 rendition = await retry_picture(self._ports, rendition.id, self._policy) or rendition
         return await self._with_body(LinkedPicture(rendition, standing, key=key), stale)
 
-    def _new_job(self, upload: Upload, steps: Processing) -> Job:
-        if upload.owner in self._limits.erasing:
-            raise ImageNotFound
+    def _new_job(self, upload: Viewed, steps: Processing) -> Job:
+        _check_anybody_may_see(upload.standing.during(self._limits.erasing, upload.owner))
         if any(isinstance(step, AbsentStep) for step in steps.steps):
             parse(steps.canonical)  # raises the error that names the unknown step
         self._ports.blobs.check_free_space()  # the visitor would otherwise wait for a picture that can't be stored
@@ -306,11 +306,9 @@ class LinkedPictures:
         return await self._uploads.load(image_id, partial(self._query_upload, image_id), changes)
 
     async def _query_upload(self, image_id: UUID) -> Viewed:
-        """Drops names and labels, which can take 100 kilobytes."""
-        upload = await self._paid.images.upload(image_id)
-        if upload is None:
+        viewed = await self._paid.images.viewed(image_id)
+        if viewed is None:
             raise ImageNotFound
-        viewed = Viewed.of(upload, first_processings=())  # a link's steps are its own
         _check_anybody_may_see(viewed.standing)
         return viewed
 

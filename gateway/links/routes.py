@@ -11,7 +11,7 @@ from common.domain.accounts.payer import Party, Payer
 from common.domain.delivery.link import PREFIX, Link, is_private
 from common.domain.images.label_checks import LONGEST_KEY, checked_key
 from common.domain.processings.presets import names_preset
-from common.domain.visibility.viewers import LINK_HOLDER, PRIVATE_LINK_HOLDER, Viewer, view_of
+from common.domain.visibility.viewers import LINK_HOLDER, PRIVATE_LINK_HOLDER, Viewer
 from common.errors import ImageNotFound, ResultLost
 from common.observability.telemetry import OLD_KEY_LINKS
 from common.ports.catalog import AnyOf, ListFilter
@@ -195,7 +195,7 @@ async def show_picture(request: Request) -> Response:
 
 
 async def _send(request: Request, gateway: Gateway, link: Link, viewer: Viewer, picture: LinkedPicture) -> Response:
-    view = view_of(viewer, picture.standing)
+    view = gateway.links.view(viewer, picture)
     headers = public_headers(
         gateway.settings.link_max_age,
         link.expires_at,

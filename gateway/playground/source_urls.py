@@ -26,9 +26,9 @@ from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import DIGEST_MARK, PREFIX, Source, path_in
 from common.domain.steps import Redact, Watermark
+from common.domain.visibility.shown_copies import belongs_at_path
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedMedia
 from common.formats import Format
-from gateway.sources.fetch_copy import belongs_at_path
 from gateway.sources.opt_in_formats import check_format_enabled
 
 

@@ -105,7 +105,7 @@ class UrlTranslator:
         Raises InvalidProcessing if the picture can't be made.
         """
         processing, picks_format = link.parse_link_steps(text)
-        upload = Viewed.of_image(image)
+        upload = Viewed.for_owner(image)
         checkable = link.processing_to_check(processing, picks_format=picks_format)
         await check_with_marks(paid_ports(self._ports, self._limits, caller.payer), upload, checkable, self._policy)
 

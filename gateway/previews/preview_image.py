@@ -17,7 +17,8 @@ from common.domain.jobs.job import Lane
 from common.domain.processings.processing import Processing
 from common.domain.processings.size_limits import check_full_size
 from common.domain.visibility.missed_areas import check_new_areas
-from common.errors import ImageTrashed, Unavailable
+from common.domain.visibility.viewers import LINK_MAKER, Standing, view_of
+from common.errors import Unavailable
 from common.formats import Format
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -60,8 +61,7 @@ class Previews:
         The render is dropped if the client leaves.
         Raises InvalidProcessing, ProcessingFailed, what `located_original` does, and Unavailable after too long.
         """
-        if upload.is_trashed:
-            raise ImageTrashed
+        view_of(LINK_MAKER, Standing.for_owner(upload))
         if not is_preset:
             sent_steps, _ = parse_link_steps(processing)
             check_new_areas(sent_steps, upload)

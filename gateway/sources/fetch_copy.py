@@ -22,11 +22,13 @@ from common.domain.images.image import Image, OriginCopy, Priority, Upload
 from common.domain.images.upload_options import UploadOptions
 from common.domain.sources.fetch import Finding
 from common.domain.sources.source import NO_PICTURE, SourcePath
+from common.domain.visibility.shown_copies import belongs_at_path, is_purged, is_shown_at
 from common.errors import (
     FileHidden,
     FileWithheld,
     ImageNotFound,
     ImageProcessorError,
+    KeyTaken,
     OriginFailed,
     OriginRefused,
     TooLarge,
@@ -56,27 +58,6 @@ CHECK_SECONDS = 60.0
 OUTDATED = "(outdated)"
 # The errors of a fetch that has found no picture.
 NO_PICTURE_ERRORS = (ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed)
-
-
-def belongs_at_path(path: SourcePath, upload: Upload) -> bool:
-    """Whether a path may serve its holder.
-
-    An upload may always be served. A copy may be served unless:
-
-    - The source no longer has an origin.
-    - The source is a folder, and the file is a dot file or the like.
-    - The copy's validator lacks the path's fingerprint, because the copy was withdrawn or came from a former origin.
-    """
-    if upload.copy is None:
-        return True
-    if path.source.origin is None or path.source.ignores(path.path):
-        return False
-    return upload.copy.validator.startswith(path.fingerprint)
-
-
-def is_purged(upload: Upload) -> bool:
-    """Whether this is a copy that may be shown again only once the origin has sent its file."""
-    return upload.copy is not None and upload.copy.purged_at is not None
 
 
 def _is_outdated(path: SourcePath, copy: OriginCopy) -> bool:
@@ -231,12 +212,22 @@ class CopyFetcher:
 
         Unlike a first copy, this image is stored durably. It inherits the labels that the owner has given to the old
         copy, and those can't be fetched again.
+
+        Raises ImageNotFound if the source refuses the file, and FileWithheld if it would show what the old copy hides.
         """
         request = self._upload_request(fetch, download, replaces=True)
         try:
             accepted = await accept_upload(self._ports, self._limits, self._policy, request)
         except FileHidden:
             raise ImageNotFound(NO_PICTURE) from None
+        except KeyTaken:
+            log.warning(
+                "changed file withheld",
+                source=fetch.path.source.name,
+                image_id=str(fetch.holder.id) if fetch.holder else None,
+                reason="the old copy hides something. To show the new file, delete that copy or its name that hides",
+            )
+            raise FileWithheld(NO_PICTURE) from None
         return accepted.image
 
     async def _store_again(self, path: SourcePath, copy: Upload, content: bytes | Path) -> None:
@@ -268,7 +259,7 @@ class CopyFetcher:
         """Decides what becomes of the path's copy. Returns the copy if it is still shown, and else raises an error."""
         holder = fetch.holder
         if isinstance(error, ImageNotFound):
-            await self._commit_missing(fetch)
+            await self._commit_missing(fetch, is_withheld=isinstance(error, FileWithheld))
             raise error
         if holder is None or holder.copy is None:
             raise error
@@ -310,7 +301,7 @@ class CopyFetcher:
 
     async def _is_outage(self, fetch: Fetch, holder: Upload) -> bool:
         """Whether a refusal is due to a firewall or the like, so that the old copy may still be served."""
-        if is_purged(holder) or not belongs_at_path(fetch.path, holder):
+        if not is_shown_at(fetch.path, holder):
             return False
         return await self._firewalls.is_outage(fetch.path, cast(OriginCopy, holder.copy), fetch.began)
 

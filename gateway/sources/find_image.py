@@ -3,7 +3,7 @@
 That image is either an upload, or a *copy* of a file at the source's origin. A request passes up to three stages, and
 concurrent requests share each stage:
 
-1. The *lookup* reads which image has the path's key. That image is the path's *holder*.
+1. The *lookup* reads which image has the path's key. That image is the path's *holder* (see look_up_path.py).
 2. The *admission* pays for a fetch from the source's budget, if the origin must be asked.
 3. The *fetch* asks the origin. A fetch for a path that already has a copy is a *revalidation*.
 
@@ -16,12 +16,14 @@ import asyncio
 import time
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import NamedTuple
 
 from common.domain.accounts.payer import ANY_VISITOR, Party, Payer
+from common.domain.images.image import Upload
 from common.domain.sources.source import NO_PICTURE, SourcePath
-from common.domain.visibility.viewers import Viewed
+from common.domain.visibility.shown_copies import belongs_at_path, is_purged, is_shown_at
+from common.domain.visibility.viewers import Standing, Viewed
 from common.domain.wrong_clock import is_far_ahead
 from common.errors import (
     ImageNotFound,
@@ -35,7 +37,6 @@ from common.errors import (
 from common.observability.telemetry import log
 from common.observability.timings import Timings
 from common.ports import Ports
-from common.ports.path_store import PathState
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
@@ -45,14 +46,12 @@ from gateway.sources.fetch_copy import (
     CopyFetcher,
     Fetch,
     Overtaken,
-    belongs_at_path,
-    is_purged,
     still_changing_error,
 )
-from gateway.sources.pace_lookups import note_lookup, wait_to_look_up
+from gateway.sources.look_up_path import Candidate, Lookup, PathLookups, PathRequest
+from gateway.sources.pace_lookups import note_lookup
 from gateway.sources.recent_failures import FAILURE_SECONDS, PathFailure, path_failure, unraised
 from gateway.sources.records import PathImage, Records, with_version
-from gateway.sources.resolve_path import PathResolver
 from gateway.sources.unsigned_budget import Visitor, spending_on_fetch
 from gateway.uploads.accept_upload import UploadPolicy
 
@@ -64,21 +63,6 @@ PAUSE_SECONDS = 10
 MAX_LOOKUPS = 4
 
 
-class _PathRequest(NamedTuple):
-    """A visitor's request for a path. `version` is empty if the URL has none."""
-
-    path: SourcePath
-    version: str
-    visitor: Visitor
-
-
-class _Candidate(NamedTuple):
-    """One of the files that a path may mean, and its state at the lookup."""
-
-    path: SourcePath
-    state: PathState
-
-
 @dataclass(frozen=True, slots=True)
 class _SharedFetch:
     """A fetch that requests wait for. Requests share a fetch if these objects are equal.
@@ -86,20 +70,20 @@ class _SharedFetch:
     Attributes:
         version: The URL's version if it is new to this gateway, and else empty.
         purged_at: The path's last purge. A request that has seen a purge must not join a fetch from before it.
-        state: What the lookup has read.
+        candidate: What the lookup has read.
         restores_file: The copy's file is lost or damaged, so the origin must send it again.
     """
 
     path: SourcePath
     version: str
     purged_at: datetime | None
-    state: PathState = field(compare=False)
+    candidate: Candidate = field(compare=False)
     restores_file: bool = False
 
     @property
     def current_image(self) -> Viewed | None:
         """The path's holder, if the source may serve it. The fetch may still replace or withdraw this image."""
-        holder = self.state.holder
+        holder = self.candidate.holder
         return holder if holder and belongs_at_path(self.path, holder) else None
 
     @property
@@ -135,11 +119,12 @@ class PathImages:
         ports: Ports,
         limits: WorkLimits,
         records: Records,
+        lookups: PathLookups,
         policy: UploadPolicy,
         fetch_seconds: float,
         stopping: asyncio.Event,
     ) -> None:
-        """Sets up the lookups and fetches that requests share.
+        """Sets up the fetches that requests share.
 
         `fetch_seconds`: the timeout of a fetch from an origin.
         """
@@ -148,35 +133,34 @@ class PathImages:
         self._records = records
         self._stopping = stopping
         self._timeout_seconds = fetch_seconds + LONGEST_WAIT_SECONDS
-        self._resolver = PathResolver(ports, limits, records)
         self.fetcher = CopyFetcher(ports, limits, policy)
-        self._lookups = Coalescer(self._look_up, queues=[limits.path_lookups])
+        self._lookups = lookups
         self._admissions = Coalescer(
             self._admit, queues=[limits.renders, limits.signed_fetches, limits.unsigned_fetches]
         )
         self._fetches = Coalescer(self._fetch)
-        # The database's clock is at least this far ahead of the gateway's.
-        self._skew_seconds = 0.0
 
     async def find(self, client: Client, path: SourcePath, visitor: Visitor, version: str = "") -> PathImage:
         """Returns the image at a path. If the path may mean several files, the first one that exists counts.
 
         Raises ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed, RateLimited and Unavailable.
         """
-        if self._resolver.is_unambiguous(path, version):
-            upload = self._cached_image(path, version)
-            if upload:
-                return PathImage(path, upload)
+        upload = self._lookups.in_memory(path, version)
+        if upload:
+            return PathImage(path, upload)
 
-        request = _PathRequest(path, version, visitor)
+        request = PathRequest(path, version, visitor)
         async with waiting_client(client, self._stopping, self._timeout_seconds) as waiting:
             for _ in range(MAX_LOOKUPS):
-                candidates = await waiting.wait_for(self._lookups, request)
+                lookup = await waiting.wait_for(self._lookups.shared, request)
                 with suppress(Overtaken):
-                    return await self._first_image(waiting, client.timings, request, candidates)
-            # Every attempt was overtaken. Stop fetching, and serve the copy that the other fetches have stored.
-            candidates = await waiting.wait_for(self._lookups, request)
-            return _first_servable_holder(candidates)
+                    image = await self._first_image(waiting, client.timings, request, lookup.candidates)
+                    break
+            else:
+                # Every attempt was overtaken. Stop fetching, and serve the copy that the other fetches have stored.
+                lookup = await waiting.wait_for(self._lookups.shared, request)
+                image = _first_servable_holder(lookup.candidates)
+        return await self._unless_remembered(image, lookup, visitor)
 
     async def restore_file(self, client: Client, path: SourcePath, upload: Viewed) -> bool:
         """Asks the origin for a copy's file that is lost or damaged, or that has changed in its folder.
@@ -184,8 +168,8 @@ class PathImages:
         Returns False if the origin's file can't be used, but the store still has the copy's own file.
         Raises what `find` does.
         """
-        path, state = await self._read_state(path, ANY_VISITOR)
-        fetch = _SharedFetch(path, version="", purged_at=state.purged_at, state=state, restores_file=True)
+        candidate = await self._lookups.read(path, ANY_VISITOR)
+        fetch = _SharedFetch(candidate.path, "", candidate.purged_at, candidate, restores_file=True)
         current_image = fetch.current_image
         if current_image is None or current_image.id != upload.id or current_image.copy is None:
             return True  # the path no longer shows this copy, so the next attempt finds another image
@@ -208,81 +192,22 @@ class PathImages:
                 record.no_refetch_until = time.monotonic() + FAILURE_SECONDS
         return time.monotonic() >= record.no_refetch_until
 
-    # The lookup
+    # From a lookup to an image
 
-    async def _look_up(self, request: _PathRequest) -> list[_Candidate]:
-        """Returns the files that the path may mean, the likeliest first, with their states."""
-        visitor = request.visitor
-        if self._records.path(request.path).image is None:
-            await wait_to_look_up(self._limits.path_lookups, visitor, self._limits.reads)
-
-        candidates: list[_Candidate] = []
-        for path in await self._resolver.candidates(request.path, request.version):
-            upload = self._cached_image(path, request.version)
-            if upload:
-                return [*candidates, _Candidate(path, PathState(upload, self._database_time()))]
-            candidates.append(await self._read_state(path, visitor.payer))
-        if not any(each.state.holder for each in candidates):
-            note_lookup(self._limits, visitor, is_stored=False)
-        return candidates
-
-    def _cached_image(self, path: SourcePath, version: str) -> Viewed | None:
-        """Returns the path's image from memory, if neither the database nor the origin must be asked."""
-        upload = self._records.path(path).fresh_image
-        if upload is None:
-            return None
-        if path.source.names_later_upload(version, upload):
-            return None  # the image in memory is outdated, although no notification has said so yet
-        if not belongs_at_path(path, upload) or self._needs_revalidation(path, upload, version):
-            return None
-        return upload
-
-    async def _read_state(self, path: SourcePath, payer: Payer) -> _Candidate:
-        """Reads the path's state from the database, and updates the path's record.
-
-        A path with a query or a special spelling has a copy under a key of its own. But an upload, a window or a
-        takedown at the plain path holds in every spelling. Raises ImageNotFound if a takedown has blocked the path.
-        """
-        owner = path.source.owner
-        async with self._limits.reads.slot(payer):
-            state = await self._ports.paths.look_up(owner, path.plain.key)
-            if state.holder and state.holder.is_copy and state.holder.standing.window.has_edges:
-                path = path.plain
-            if not (path.is_plain or state.has_upload or state.is_blocked):
-                state = await self._ports.paths.look_up(owner, path.key)
-        if state.is_blocked and not state.has_upload:
-            self._records.set_image(path, None)
-            raise ImageNotFound(NO_PICTURE)
-        self._skew_seconds = state.now.timestamp() - time.time()
-        if state.purged_at:
-            self._records.note_purge(path, state.purged_at, state.holder, state.now)
-        self._records.set_image(path, state.holder)
-        return _Candidate(path, state)
-
-    def _needs_revalidation(self, path: SourcePath, upload: Viewed, version: str) -> bool:
-        """Whether the origin must be asked before this image is shown."""
-        copy = upload.copy
-        if copy is None:
-            return False
-        if is_purged(upload):
-            return True
-        record = self._records.path(path)
-        if time.monotonic() < record.paused_until and not record.is_untried_version(version):
-            return False
-        now = self._database_time()
-        is_too_old = (now - copy.checked_at).total_seconds() >= path.source.max_age_seconds
-        return is_too_old or is_far_ahead(copy.checked_at, now) or record.is_new_version(version)
-
-    def _database_time(self) -> datetime:
-        """Estimates the database's clock, by which the times of copies and purges are recorded."""
-        return datetime.fromtimestamp(time.time() + self._skew_seconds, UTC)
-
-    # From a state to an image
+    async def _unless_remembered(self, image: PathImage, lookup: Lookup, visitor: Visitor) -> PathImage:
+        """Returns the image. Raises ImageNotFound if a link leads to it from a path where its file was closed."""
+        if lookup.remembering:
+            refused = await self._lookups.refused_hashes(lookup.remembering, image.upload.size_bytes, visitor.payer)
+            if image.upload.sha256 in refused:
+                raise ImageNotFound(NO_PICTURE)
+        return image
 
     async def _first_image(
-        self, waiting: WaitingClient, timings: Timings, request: _PathRequest, candidates: list[_Candidate]
+        self, waiting: WaitingClient, timings: Timings, request: PathRequest, candidates: list[Candidate]
     ) -> PathImage:
         """Returns the image of the first candidate that has one. Raises Overtaken, and what `find` does."""
+        if not any(each.holder for each in candidates):
+            note_lookup(self._limits, request.visitor, is_stored=False)
         errors: list[Exception] = []
         for candidate in candidates:
             try:
@@ -294,15 +219,15 @@ class PathImages:
         raise failures[0] if failures else errors[0]
 
     async def _image_of(
-        self, waiting: WaitingClient, timings: Timings, request: _PathRequest, candidate: _Candidate
+        self, waiting: WaitingClient, timings: Timings, request: PathRequest, candidate: Candidate
     ) -> PathImage:
         """Returns a candidate's image, and asks the origin if need be. Raises Overtaken, and what `find` does."""
-        path, state = candidate
+        path = candidate.path
         record = self._records.path(path)
         new_version = request.version if record.is_new_version(request.version) else ""
-        fetch = _SharedFetch(path, new_version, state.purged_at, state)
+        fetch = _SharedFetch(path, new_version, candidate.purged_at, candidate)
         current_image = fetch.current_image
-        if current_image and not self._needs_revalidation(path, current_image, request.version):
+        if current_image and not self._lookups.needs_revalidation(path, current_image, request.version):
             return PathImage(path, current_image)
         if path.source.origin is None:
             raise ImageNotFound(NO_PICTURE)
@@ -368,7 +293,7 @@ class PathImages:
 
     async def _serve_ignoring_version(self, fetch: _SharedFetch, current_image: Viewed) -> PathImage:
         """Serves a request as if its URL had no version, because the budget can't pay for the new version's fetch."""
-        if self._needs_revalidation(fetch.path, current_image, version=""):
+        if self._lookups.needs_revalidation(fetch.path, current_image, version=""):
             return await self._fetches.run(replace(fetch, version=""))
         return PathImage(fetch.path, current_image)
 
@@ -389,16 +314,16 @@ class PathImages:
     async def _fetch(self, fetch: _SharedFetch) -> PathImage:
         """Asks the origin, and notes the outcome in the path's record. Raises Overtaken and NO_PICTURE_ERRORS."""
         path = fetch.path
-        old_holder = fetch.state.holder
+        old_holder = fetch.candidate.holder
         if not fetch.version and self._records.path(path).fresh_image not in (None, old_holder):
             raise Overtaken  # another fetch has ended since the lookup
 
         holder = None
         try:
-            fetched = await self.fetcher.fetch(Fetch(path, old_holder, fetch.state.now, fetch.needs_file))
-            # If an upload has taken the key meanwhile, only a lookup tells what it hides.
+            fetched = await self.fetcher.fetch(Fetch(path, old_holder, fetch.candidate.read_at, fetch.needs_file))
+            # If an upload has taken the key meanwhile, the request starts again.
             if fetched.holder and fetched.holder.is_copy:
-                holder = Viewed.of(fetched.holder, first_processings=())
+                holder = await self._with_standing(fetched.holder)
         except NO_PICTURE_ERRORS as error:
             if isinstance(error, OriginFailed) and fetch.stale_copy and not fetch.restores_file:
                 raise  # `_revalidate` gives the requests the stale copy
@@ -406,7 +331,7 @@ class PathImages:
         finally:
             # After an error the record has no image, so the next request reads the database.
             self._records.set_image(path, holder)
-        if holder is None or not belongs_at_path(path, holder) or is_purged(holder):
+        if holder is None or not is_shown_at(path, holder):
             raise Overtaken
 
         self._note_outcome(fetch, has_responded=True)
@@ -415,6 +340,14 @@ class PathImages:
             with self._records.changing_path(path) as record:
                 record.no_refetch_until = time.monotonic() + FAILURE_SECONDS
         return PathImage(path, holder, fetched.file)
+
+    async def _with_standing(self, copy: Upload) -> Viewed | None:
+        """Returns a copy that a fetch has just committed, or None if it is gone by now."""
+        if copy.names:
+            async with self._limits.reads.slot(ANY_VISITOR):
+                return await self._ports.images.viewed(copy.id)
+        # The commit has checked that the file isn't refused, and only a name can make a copy hide something.
+        return Viewed.of(copy, Standing.of(copy, bindings=(), is_refused=False))
 
     def _note_failure(self, fetch: _SharedFetch, error: ImageProcessorError) -> ImageProcessorError:
         """Remembers why the origin gave no picture, and returns the error that visitors get."""
@@ -430,7 +363,7 @@ class PathImages:
 
         The failure and the pause are dropped if the record knows of a later fetch or purge, which is more up to date.
         """
-        began = fetch.state.now
+        began = fetch.candidate.read_at
         with self._records.changing_path(fetch.path) as record:
             if has_responded:
                 record.versions = with_version(record.versions, fetch.version)
@@ -444,9 +377,9 @@ class PathImages:
                 record.paused_until = time.monotonic() + pause_seconds
 
 
-def _first_servable_holder(candidates: list[_Candidate]) -> PathImage:
+def _first_servable_holder(candidates: list[Candidate]) -> PathImage:
     """Returns the first image that may be shown without asking the origin. Raises Unavailable if there is none."""
-    for path, state in candidates:
-        if state.holder and belongs_at_path(path, state.holder) and not is_purged(state.holder):
-            return PathImage(path, state.holder)
+    for each in candidates:
+        if each.holder and is_shown_at(each.path, each.holder):
+            return PathImage(each.path, each.holder)
     raise still_changing_error()

@@ -16,11 +16,10 @@ from common.dialects.parsed_request import ParsedRequest
 from common.dialects.protections import covers_of
 from common.domain.accounts.payer import ANY_VISITOR
 from common.domain.images.image import Upload
-from common.domain.images.window import ALWAYS
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import Source, SourcePath
 from common.domain.steps import Watermark
-from common.domain.visibility.viewers import STRANGER, Viewed, view_of
+from common.domain.visibility.viewers import KEPT_WATERMARK, Viewed, view_of
 from common.errors import ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
 from common.formats import MEASURED
 from common.ports import Ports
@@ -64,8 +63,7 @@ class Watermarks:
         with as_watermark_errors():
             try:
                 mark = await self._images.find(client, path, visitor)
-                # Pictures that are made already keep a watermark outside its window, but not one that is refused.
-                view_of(STRANGER, mark.upload.standing._replace(window=ALWAYS))
+                view_of(KEPT_WATERMARK, mark.upload.standing)
                 check_format_enabled(path.source, mark.upload)
             except ImageNotFound, OriginRefused:
                 last_mark = await self._mark_within_grace(path)
@@ -114,10 +112,10 @@ class Watermarks:
         """Returns any owner's image. It stays in memory only until it changes, because its key or its steps may."""
 
         async def read() -> Viewed:
-            image = await self._paid_by(visitor.payer).images.get(mark_id)
+            image = await self._paid_by(visitor.payer).images.viewed(mark_id)
             if image is None:
                 raise ImageNotFound
-            return Viewed.of_image(image)
+            return image
 
         if cached := self._by_id.get(mark_id):
             return cached

@@ -79,6 +79,22 @@ class _CachedImage(NamedTuple):
     subscription: ExitStack
 
 
+class FileVersion(NamedTuple):
+    """How an origin describes a file that its source sends unchanged."""
+
+    etag: str
+    last_modified: str
+    size_bytes: int | None
+
+
+class FileHash(NamedTuple):
+    """The hash of a file that is sent unchanged. It is valid for this version, and `until` by the monotonic clock."""
+
+    version: FileVersion
+    sha256: str
+    until: float
+
+
 @dataclass(slots=True)
 class PathRecord:
     """What a gateway knows of a path.
@@ -97,6 +113,9 @@ class PathRecord:
         target: The path to which a folder's symbolic links lead. It is valid until `target_until`.
         target_versions: The versions for which those links were followed.
         watermark: The path's image when it was last used as a watermark. It is valid until `watermark_until`.
+        was_file_requested: The origin was asked for the unchanged file.
+        file_missing_until: The budget has paid for a missing unchanged file, and needn't pay again before this time.
+        file_hash: The unchanged file's hash, if a rule has needed it.
     """
 
     image: _CachedImage | None = None
@@ -111,6 +130,9 @@ class PathRecord:
     target_versions: tuple[int, ...] = ()
     watermark: PathImage | None = None
     watermark_until: float = 0
+    was_file_requested: bool = False
+    file_missing_until: float = 0
+    file_hash: FileHash | None = None
 
     @property
     def fresh_image(self) -> Viewed | None:
@@ -180,7 +202,8 @@ def _size_of(path: SourcePath, record: PathRecord) -> int:
     text_bytes = len(path.path) + len(path.special_spelling) + len(path.query) + len(record.target)
     versions = len(record.versions) + len(record.failed_versions) + len(record.target_versions)
     watermark_bytes = IMAGE_BYTES if record.watermark else 0
-    return RECORD_BYTES + text_bytes + VERSION_BYTES * versions + watermark_bytes
+    hash_bytes = RECORD_BYTES if record.file_hash else 0
+    return RECORD_BYTES + text_bytes + VERSION_BYTES * versions + watermark_bytes + hash_bytes
 
 
 class Records:

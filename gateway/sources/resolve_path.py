@@ -9,14 +9,15 @@ the image that has the path's key: a copy, or an upload.
 
 import asyncio
 import time
+from typing import NamedTuple
 from urllib.parse import quote
 
 from common.domain.accounts.payer import ANY_VISITOR
-from common.domain.images.image import Upload
 from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.sources.source import NO_PICTURE, SourcePath, decoded_path
 from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports
+from common.ports.path_store import PathState
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from gateway.paid_ports import paid_ports
@@ -29,6 +30,16 @@ RESOLVED_SECONDS = 60
 TIMEOUT_SECONDS = 3.0
 
 
+class Resolved(NamedTuple):
+    """The files that a path may mean, the likeliest first.
+
+    `remembering`: the requested path, if it leads elsewhere and remembers closed files. Those stay closed.
+    """
+
+    paths: tuple[SourcePath, ...]
+    remembering: SourcePath | None = None
+
+
 class PathResolver:
     """Finds the files that paths mean, and remembers their targets in the records."""
 
@@ -39,43 +50,38 @@ class PathResolver:
     def is_unambiguous(self, requested: SourcePath, version: str) -> bool:
         """Whether the path is known to mean only the file that it spells.
 
-        A web server may treat `a+b.jpg` and `a%2Bb.jpg` as different files, so `candidates` tries both.
+        A web server may treat `a+b.jpg` and `a%2Bb.jpg` as different files, so `resolve` tries both.
         """
         if requested.source.is_folder:
             return self._known_target(requested, version) == requested.path
         return not requested.has_ambiguous_plus
 
-    async def candidates(self, requested: SourcePath, version: str) -> tuple[SourcePath, ...]:
-        """Returns the files that the path may mean, the likeliest first.
-
-        Raises ImageNotFound if it leads into a private source.
-        """
+    async def resolve(self, requested: SourcePath, version: str) -> Resolved:
+        """Returns the files that the path may mean. Raises ImageNotFound if it leads into a private source."""
         if self.is_unambiguous(requested, version):
-            return (requested,)
+            return Resolved((requested,))
         if requested.source.is_folder:
-            return (await self._resolve_in_folder(requested, version),)
+            return await self._resolve_in_folder(requested, version)
         # The origin may read `+` as a space although the file's name has a plus sign, so `%2B` is tried too.
         with_encoded_plus = requested._replace(special_spelling="")
-        holder = await self._holder(with_encoded_plus)
-        if holder and _takes_precedence(holder):
-            return with_encoded_plus, requested
-        return requested, with_encoded_plus
+        if _takes_precedence(await self._state_of(with_encoded_plus)):
+            return Resolved((with_encoded_plus, requested))
+        return Resolved((requested, with_encoded_plus))
 
-    async def _resolve_in_folder(self, requested: SourcePath, version: str) -> SourcePath:
+    async def _resolve_in_folder(self, requested: SourcePath, version: str) -> Resolved:
         """Returns the path whose image a folder's path shows. That is usually its target."""
         source = requested.source
         target = self._known_target(requested, version) or await self._ask_folder(requested, version)
         if target == requested.path:
-            return requested
-        holder = await self._holder(requested)
+            return Resolved((requested,))
+        state = await self._state_of(requested)
         # A link must not expose a private source's file. An upload at the link's own path isn't that file, so it stays.
-        if source.is_private_path(target) and (holder is None or holder.is_copy):
+        if source.is_private_path(target) and not state.has_upload:
             raise ImageNotFound(NO_PICTURE)
-        if holder and _takes_precedence(holder):
-            return requested
-        if not _can_be_key(target, source.key_prefix):
-            return requested
-        return SourcePath(source, target)
+        if _takes_precedence(state) or not _can_be_key(target, source.key_prefix):
+            return Resolved((requested,))
+        # The target may be closed too, so a record at the link adds to the target's rules, and doesn't replace them.
+        return Resolved((SourcePath(source, target),), remembering=requested if state.remembers_files else None)
 
     def _known_target(self, requested: SourcePath, version: str) -> str:
         """Returns the path's target from its record, or "" if the folder must be asked."""
@@ -109,20 +115,19 @@ class PathResolver:
         target = self._records.path(requested).target or requested.path
         if target == requested.path:
             return target
-        state = await self._ports.paths.look_up(requested.source.owner, requested.key)
+        state = await self._state_of(requested)
         return requested.path if state.purged_at else target
 
-    async def _holder(self, path: SourcePath) -> Upload | None:
-        """Returns the image that has the path's key."""
-        return await self._ports.keys.by_key(path.source.owner, path.key)
+    async def _state_of(self, path: SourcePath) -> PathState:
+        return await self._ports.paths.look_up(path.source.owner, path.key)
 
 
-def _takes_precedence(holder: Upload) -> bool:
-    """Whether a path must keep showing this image, even if the path could be resolved to another file.
+def _takes_precedence(state: PathState) -> bool:
+    """Whether a path's own state decides what it shows, even if the path could be resolved to another file.
 
-    That is so for an upload, and for a copy that the owner has labelled, as with a focus that decides what crops show.
+    That is also so for a copy that the owner has labelled, as with a focus that decides what crops show.
     """
-    return not holder.is_copy or holder.is_pinned_by_labels()
+    return state.binds_all_spellings or state.has_labels
 
 
 def _can_be_key(path: str, key_prefix: str) -> bool:

@@ -2,27 +2,32 @@
 
 The source's `files` lists the extensions of such files. They are streamed from the origin for each request, and
 nothing about them is stored. Only requests for missing files are charged to the source's budget.
+
+The path is looked up as for a picture, and the image there speaks for the file. An upload stands in front of the
+origin's file, which is then sent only if it has the upload's bytes.
 """
 
 import hashlib
+import time
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from functools import partial
+from datetime import datetime
 from typing import NamedTuple
 
 from common.dialects.url_parser import ParsedRequest
 from common.domain.accounts.payer import Party, Payer
 from common.domain.delivery.byte_range import ByteRange
+from common.domain.images.window import earliest
 from common.domain.sources.file_types import FILE_TYPES, extension_of
 from common.domain.sources.protection_gaps import file_needs_signature, has_pictures
 from common.domain.sources.source import SourcePath
-from common.domain.visibility.viewers import Standing, View
 from common.errors import (
     HOW_TO_SIGN,
     FileWithheld,
     ImageNotFound,
     ImageProcessorError,
     InvalidLink,
+    NotYetPublic,
     OriginFailed,
     OriginRefused,
     RateLimited,
@@ -34,20 +39,18 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES
 from common.ports.origin import FilePart, PartRequest
-from common.ports.path_store import PathState
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import Client, WorkLimits
-from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
-from gateway.paid_ports import paid_ports
 from gateway.sources.expiry import check_not_expired
+from gateway.sources.look_up_path import Lookup, PathLookups, PathRequest
 from gateway.sources.recent_failures import MISSING_SECONDS
+from gateway.sources.records import FileHash, FileVersion, Records
 from gateway.sources.unsigned_budget import Visitor, check_path_budget, spend_on_path
 
 NO_FILE = "There is no file at this path."
-MAX_REMEMBERED_PATHS = 10_000
-MAX_CACHED_STATES = 1024
-# How long the hash of a file is trusted while its origin describes it in the same way.
+# How long the hash of a file is trusted while its origin describes it in the same way. Without a validator, the
+# time is CACHED_SECONDS.
 HASH_SECONDS = 3600
 
 
@@ -56,35 +59,34 @@ class FileDigest(NamedTuple):
     size_bytes: int
 
 
-class _Version(NamedTuple):
-    """A file as its origin has it now."""
+class AdmittedFile(NamedTuple):
+    """A request for a file whose path is open to the visitor.
 
-    path: SourcePath
-    etag: str
-    last_modified: str
-    size_bytes: int
+    Attributes:
+        until: When the image at the path stops being public.
+        needs_signature: The URL has none, and that image hides something that the file would show.
+    """
+
+    request: ParsedRequest
+    lookup: Lookup
+    until: datetime | None
+    needs_signature: bool
 
 
 class SourceFiles:
     """Opens the files that sources send unchanged. All of a gateway's requests share one instance."""
 
-    def __init__(self, ports: Ports, limits: WorkLimits) -> None:
+    def __init__(self, ports: Ports, limits: WorkLimits, records: Records, lookups: PathLookups) -> None:
         self._ports = ports
         self._limits = limits
-        self._paid_by = partial(paid_ports, ports, limits)
-        # Whether the origin had the file, by a hash of its path. This only decides which requests the budget counts.
-        # The origin is asked every time.
-        self._was_found: Cache[int, bool] = Cache(MAX_REMEMBERED_PATHS, MISSING_SECONDS)
-        self._states: Cache[SourcePath, PathState] = Cache(MAX_CACHED_STATES, CACHED_SECONDS)
-        self._refused: Cache[_Version, set[str]] = Cache(MAX_CACHED_STATES, CACHED_SECONDS)
-        self._hashes: Cache[_Version, str] = Cache(MAX_CACHED_STATES, HASH_SECONDS)
+        self._records = records
+        self._lookups = lookups
         self._hashings = Coalescer(self._hash)
 
-    async def admit(self, client: Client, request: ParsedRequest) -> View:
-        """Checks that the request may have the file at its path. Call this before `open`.
+    async def admit(self, client: Client, request: ParsedRequest) -> AdmittedFile:
+        """Checks what can be checked without the origin's file.
 
-        An image at that path speaks for the origin's file too. Raises ImageNotFound, InvalidLink, LinkExpired,
-        RateLimited and Unavailable.
+        Raises ImageNotFound, LinkExpired, RateLimited and Unavailable.
         """
         path = request.source_path
         check_not_expired(request)
@@ -93,33 +95,33 @@ class SourceFiles:
         visitor = Visitor(request.source, request.is_signed, client.address)
         # Check the budget only for a path that hasn't been seen. So a flood of requests for missing paths, which spends
         # the budget, can't lock visitors out of the files that are in use.
-        if self._was_found.get_stale(hash(path)) is None:
+        if not self._records.path(path).was_file_requested:
             await check_path_budget(self._ports, visitor)
 
-        state = await self._state_of(path.plain, visitor)
-        if state.is_blocked:
-            raise ImageNotFound(NO_FILE)
         try:
-            view = request.view(state.holder.standing if state.holder else Standing())
+            lookup = await self._lookups.shared.run(PathRequest(path, version="", visitor=visitor))
+            views = [request.view(each.holder.standing) for each in lookup.candidates if each.holder]
         except ImageNotFound as error:
-            error.detail = NO_FILE
-            raise
-        if view.hidden_by_upload and has_pictures(path.path) and not request.is_signed:
-            raise InvalidLink(
-                f"The upload at this path hides something, so the unchanged file needs a signature. {HOW_TO_SIGN}"
-            )
-        return view
+            raise _as_missing_file(error) from None
+        hides_something = any(view.hidden_by_upload for view in views)
+        return AdmittedFile(
+            request,
+            lookup,
+            until=earliest(*(view.until for view in views)),
+            needs_signature=hides_something and has_pictures(path.path) and not request.is_signed,
+        )
 
     @asynccontextmanager
     async def open(
-        self, client: Client, request: ParsedRequest, part: ByteRange | None, piece_bytes: int
+        self, client: Client, admitted: AdmittedFile, part: ByteRange | None, piece_bytes: int
     ) -> AsyncIterator[FilePart]:
         """Yields a part of the file, or the whole file if the origin gives no such part.
 
         The block holds a slot for downloads. `piece_bytes` is the size of the chunks that are read.
 
-        Raises ImageNotFound, OriginFailed and Unavailable.
+        Raises ImageNotFound, InvalidLink, OriginFailed and Unavailable.
         """
+        request = admitted.request
         path = request.source_path
         source = request.source
         visitor = Visitor(source, request.is_signed, client.address)
@@ -131,11 +133,15 @@ class SourceFiles:
             try:
                 with client.timings.measure("fetch"):
                     file = await self._open_at_origin(stack, path, part, piece_bytes, is_signed=request.is_signed)
-                    await self._check_not_refused(path, file, visitor)
+                    await self._check_bytes(admitted, file, visitor)
             except (ImageNotFound, OriginFailed) as error:
                 await self._count_missing(path, visitor)
                 raise _visitor_error(path, error) from None
-            self._was_found.put(hash(path), True)
+            self._note_request(path, missing_until=0)
+            if admitted.needs_signature:
+                raise InvalidLink(
+                    f"The image at this path hides something, so the unchanged file needs a signature. {HOW_TO_SIGN}"
+                )
             yield file
 
     async def measure(self, path: SourcePath) -> FileDigest:
@@ -151,39 +157,54 @@ class SourceFiles:
                 size_bytes += len(chunk)
         return FileDigest(digest.hexdigest(), size_bytes)
 
-    async def _state_of(self, path: SourcePath, visitor: Visitor) -> PathState:
-        state = self._states.get(path)
-        if state is None:
-            key = path.source.key_prefix + path.path
-            state = await self._paid_by(visitor.payer).paths.look_up(path.source.owner, key)
-            self._states.put(path, state)
-        return state
+    async def _check_bytes(self, admitted: AdmittedFile, file: FilePart, visitor: Visitor) -> None:
+        """Raises ImageNotFound if the file is refused, or differs from an upload at its path.
 
-    async def _check_not_refused(self, path: SourcePath, file: FilePart, visitor: Visitor) -> None:
-        """Raises ImageNotFound for a hidden or trashed file. It reads only files that have the size of such a one."""
-        if file.file_bytes is None:
-            return
-        version = _Version(path, file.etag, file.last_modified, file.file_bytes)
-        refused = self._refused.get(version)
-        if refused is None:
-            key = path.source.key_prefix + path.path
-            refused = await self._paid_by(visitor.payer).paths.refused_hashes(path.source.owner, key, file.file_bytes)
-            self._refused.put(version, refused)
-        if refused and (self._hashes.get(version) or await self._hashings.run(version)) in refused:
+        It reads the file only if its size doesn't decide that.
+        """
+        candidates, remembering = admitted.lookup
+        uploads = [each.holder for each in candidates if each.holder and not each.holder.is_copy]
+        if any(file.file_bytes not in (None, upload.size_bytes) for upload in uploads):
             raise ImageNotFound(NO_FILE)
 
-    async def _hash(self, version: _Version) -> str:
-        sha256, _ = await self.measure(version.path)
-        self._hashes.put(version, sha256)
+        # All candidates are spellings of one plain path, and share its records.
+        refused = await self._lookups.refused_hashes(candidates[0].path, file.file_bytes, visitor.payer)
+        if remembering:
+            refused |= await self._lookups.refused_hashes(remembering, file.file_bytes, visitor.payer)
+        if not (uploads or refused):
+            return
+        sha256 = await self._hash_of(admitted.request.source_path, file)
+        if sha256 in refused or any(upload.sha256 != sha256 for upload in uploads):
+            raise ImageNotFound(NO_FILE)
+
+    async def _hash_of(self, path: SourcePath, file: FilePart) -> str:
+        """Returns the file's hash from the path's record, or else from the origin."""
+        version = FileVersion(file.etag, file.last_modified, file.file_bytes)
+        known = self._records.path(path).file_hash
+        if known and known.version == version and time.monotonic() < known.until:
+            return known.sha256
+        return await self._hashings.run((path, version))
+
+    async def _hash(self, file: tuple[SourcePath, FileVersion]) -> str:
+        path, version = file
+        sha256, _ = await self.measure(path)
+        seconds = HASH_SECONDS if version.etag or version.last_modified else CACHED_SECONDS
+        with self._records.changing_path(path) as record:
+            record.file_hash = FileHash(version, sha256, time.monotonic() + seconds)
         return sha256
 
     async def _count_missing(self, path: SourcePath, visitor: Visitor) -> None:
         """Charges a missing path to the budget, but only once a minute, because a busy page may have a broken link."""
-        was_missing = self._was_found.get(hash(path)) is False
-        if not was_missing:
-            self._was_found.put(hash(path), False)
+        if time.monotonic() >= self._records.path(path).file_missing_until:
+            self._note_request(path, missing_until=time.monotonic() + MISSING_SECONDS)
             with suppress(RateLimited):
                 await spend_on_path(self._ports, visitor)
+
+    def _note_request(self, path: SourcePath, *, missing_until: float) -> None:
+        """This only decides which requests the budget counts. The origin is asked every time."""
+        with self._records.changing_path(path) as record:
+            record.was_file_requested = True
+            record.file_missing_until = missing_until
 
     async def _open_at_origin(
         self, stack: AsyncExitStack, path: SourcePath, part: ByteRange | None, piece_bytes: int, *, is_signed: bool
@@ -204,6 +225,11 @@ class SourceFiles:
             with_encoded_plus = path._replace(special_spelling="")
             part_request = part_request._replace(target=with_encoded_plus.target)
         return await stack.enter_async_context(origin.open_part(part_request))
+
+
+def _as_missing_file(error: ImageNotFound) -> ImageNotFound:
+    """Returns a new error for a file, because a picture's request may share the lookup that has raised this one."""
+    return NotYetPublic(NO_FILE, error.public_from) if isinstance(error, NotYetPublic) else ImageNotFound(NO_FILE)
 
 
 def _visitor_error(path: SourcePath, error: ImageNotFound | OriginFailed) -> ImageProcessorError:

@@ -40,6 +40,7 @@ from gateway.sources.file_facts import FileFacts
 from gateway.sources.find_image import PAUSE_SECONDS, PathImages
 from gateway.sources.find_variant import FLUSH_SECONDS, VariantRequest, Variants
 from gateway.sources.find_watermark import Watermarks, as_watermark_errors
+from gateway.sources.look_up_path import PathLookups
 from gateway.sources.opt_in_formats import check_format_enabled
 from gateway.sources.recent_failures import MISSING_SECONDS
 from gateway.sources.records import PathImage, Records
@@ -125,7 +126,8 @@ class SourcePictures:
         self._policy = policy.renditions
         self.records = Records(ports)
         self.facts = FileFacts(ports, limits, self.records, self._policy)
-        self._images = PathImages(ports, limits, self.records, policy, fetch_seconds, stopping)
+        self.lookups = PathLookups(ports, limits, self.records)
+        self._images = PathImages(ports, limits, self.records, self.lookups, policy, fetch_seconds, stopping)
         self._watermarks = Watermarks(ports, limits, self.records, self._images, sources)
         self._variants = Variants(ports, limits, self.facts, self._policy, stopping)
         self._describer = Describer(self.facts, self._variants)

@@ -37,7 +37,7 @@ async def test_lookup_has_the_holder_the_time_and_the_last_purge(images):
     after = await images.look_up("alice", KEY)
     assert (after.holder.id, before.now < after.purged_at < after.now) == (copy.id, True)
     assert (await images.look_up("alice", f"{KEY}\\query")).purged_at == after.purged_at
-    assert (await images.look_up("bob", KEY))[::2] == (None, None)
+    assert (await images.look_up("bob", KEY))[:3:2] == (None, None)
 
 
 async def test_earlier_finding_loses_unless_it_agrees(images):

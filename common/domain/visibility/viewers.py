@@ -9,10 +9,11 @@
 |                                    | the URL lifts that                                                     |
 | a stranger, by an unsigned URL     | the same again, and the URL can lift nothing                           |
 
-An image is *public* unless it is in the trash, is a copy of a file that its source refuses, or is outside its window.
+An image is *public* unless it is in the trash, has a refused file, is outside its window, or its account is being
+erased. shown_copies.py says when a path must ask its origin before it shows a public copy.
 """
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import Enum, auto
@@ -22,14 +23,18 @@ from common.domain.images.image import UPLOAD_FIELDS, Image, Upload
 from common.domain.images.window import ALWAYS, Window
 from common.domain.sources.source import NO_PICTURE
 from common.domain.steps import Hidden, Step, Watermark
-from common.domain.visibility.hiding import first_processings_of, hidden_by, hiding_steps
-from common.errors import ImageNotFound, NotYetPublic
+from common.domain.visibility.hiding import Binding, hidden_by, hiding_steps, path_bindings_of
+from common.errors import ImageNotFound, ImageTrashed, NotYetPublic
 
 
 class Way(Enum):
     """How a viewer asks for a picture."""
 
     LOGIN = auto()
+    # With a login, for a new link or its preview.
+    NEW_LINK = auto()
+    # As the watermark of a picture by path that may be made already.
+    KEPT_WATERMARK = auto()
     PRIVATE_LINK = auto()
     LINK = auto()
     SIGNED_PATH = auto()
@@ -46,7 +51,7 @@ class Switch(Enum):
     FACES = auto()
     # In imgproxy's preset `default`.
     PRESET = auto()
-    # In the upload's first rendition.
+    # In the image's own renditions.
     UPLOAD = auto()
 
 
@@ -58,6 +63,8 @@ class Viewer(NamedTuple):
 
 
 OWNER = Viewer(Way.LOGIN)
+LINK_MAKER = Viewer(Way.NEW_LINK)
+KEPT_WATERMARK = Viewer(Way.KEPT_WATERMARK)
 PRIVATE_LINK_HOLDER = Viewer(Way.PRIVATE_LINK)
 LINK_HOLDER = Viewer(Way.LINK)
 STRANGER = Viewer(Way.UNSIGNED_PATH)
@@ -71,25 +78,43 @@ class Cover(NamedTuple):
 
 
 class Standing(NamedTuple):
-    """All that an image itself says about who may see it.
+    """All that decides who may see an image. No field has a default, so that nobody can forget one.
 
     Attributes:
-        first_processings: The steps of its first rendition, if they hide something. See hiding.py.
-        is_refused: It is a source's copy of a hidden file, or of one that was trashed at its path.
+        is_refused: Its account has taken its file down. Or it is a source's copy of a hidden file, or of a file that
+            its path remembers as closed.
+        is_being_erased: Its account is. No row of an image says so: see `during`.
+        bindings: What every picture at its path must hide. See `path_bindings` in hiding.py.
     """
 
-    is_trashed: bool = False
-    first_processings: tuple[str, ...] = ()
-    window: Window = ALWAYS
-    is_refused: bool = False
+    is_trashed: bool
+    is_refused: bool
+    is_being_erased: bool
+    window: Window
+    bindings: tuple[Binding, ...]
 
     @classmethod
-    def of(cls, upload: Upload, first_processings: tuple[str, ...], *, is_refused: bool = False) -> Self:
-        return cls(upload.is_trashed, first_processings, upload.window, is_refused)
+    def public(cls, bindings: tuple[Binding, ...]) -> Self:
+        """Returns the standing for the question of what a picture hides, whenever it may be seen."""
+        return cls(is_trashed=False, is_refused=False, is_being_erased=False, window=ALWAYS, bindings=bindings)
 
-    def while_public(self) -> Standing:
-        """Returns the standing for the question of what the image hides, whenever it may be seen."""
-        return Standing(first_processings=self.first_processings)
+    @classmethod
+    def of(cls, upload: Upload, bindings: tuple[Binding, ...], *, is_refused: bool) -> Self:
+        return cls(upload.is_trashed, is_refused, is_being_erased=False, window=upload.window, bindings=bindings)
+
+    @classmethod
+    def for_owner(cls, image: Image) -> Self:
+        """Returns the standing for a viewer with a login. No refusal binds that viewer, so none is looked up."""
+        return cls.of(image, path_bindings_of(image), is_refused=False)
+
+    @property
+    def restricts_path(self) -> bool:
+        """Whether the owner has limited when the image's path shows it, or how much of it."""
+        return self.window.has_edges or bool(self.bindings)
+
+    def during(self, erasures: Container[str], owner: str) -> Self:
+        """Returns the standing of this owner's image while these accounts are being erased."""
+        return self._replace(is_being_erased=True) if owner in erasures else self
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -99,14 +124,13 @@ class Viewed(Upload):
     standing: Standing
 
     @classmethod
-    def of(cls, upload: Upload, first_processings: tuple[str, ...], *, is_refused: bool = False) -> Self:
-        standing = Standing.of(upload, first_processings, is_refused=is_refused)
+    def of(cls, upload: Upload, standing: Standing) -> Self:
         values = {name: getattr(upload, name) for name in UPLOAD_FIELDS}
         return cls(**values | upload.unneeded_for_pictures(), standing=standing)
 
     @classmethod
-    def of_image(cls, image: Image) -> Self:
-        return cls.of(image, first_processings_of(image))
+    def for_owner(cls, image: Image) -> Self:
+        return cls.of(image, Standing.for_owner(image))
 
 
 class View(NamedTuple):
@@ -114,18 +138,18 @@ class View(NamedTuple):
 
     Attributes:
         covers: The source's steps that are in force.
-        first_processings: The upload's steps that are in force. Their areas count after the steps before them.
+        bindings: The image's own steps that are in force. Their areas count after the steps before them.
         until: When the image stops being public. No cache may keep its picture beyond that.
     """
 
     covers: tuple[Cover, ...] = ()
-    first_processings: tuple[str, ...] = ()
+    bindings: tuple[Binding, ...] = ()
     until: datetime | None = None
 
     @property
     def hidden_by_upload(self) -> frozenset[Hidden]:
         """What the upload hides of its own pixels. The faces in its watermarks don't count, as no path draws those."""
-        steps = [step for processing in self.first_processings for step in hiding_steps(processing)]
+        steps = [step for each in self.bindings for step in hiding_steps(each.processing) if step.hides in each.hides]
         return hidden_by(step for step in steps if not isinstance(step, Watermark))
 
     @property
@@ -140,13 +164,15 @@ _WHOLE_PICTURE = View()
 def view_of(viewer: Viewer, standing: Standing, covers: Iterable[Cover] = ()) -> View:
     """Returns what must stay hidden from the viewer. `covers` are those of the source whose path is asked for.
 
-    Raises ImageNotFound if the viewer gets nothing now.
+    Raises ImageNotFound if the viewer gets nothing now, and ImageTrashed for a new link to the trash.
     """
-    if viewer.way is Way.LOGIN:
+    if viewer.way is Way.NEW_LINK and standing.is_trashed:
+        raise ImageTrashed
+    if viewer.way in (Way.LOGIN, Way.NEW_LINK):
         return _WHOLE_PICTURE
-    if standing.is_trashed or standing.is_refused:
+    if standing.is_trashed or standing.is_refused or standing.is_being_erased:
         raise _missing(viewer)
-    if viewer.way is Way.PRIVATE_LINK:
+    if viewer.way in (Way.PRIVATE_LINK, Way.KEPT_WATERMARK):
         return _WHOLE_PICTURE
     until = _end_of(standing.window, viewer) if standing.window.has_edges else None
     if viewer.way is Way.LINK:
@@ -155,7 +181,7 @@ def view_of(viewer: Viewer, standing: Standing, covers: Iterable[Cover] = ()) ->
     lifted = viewer.lifts if viewer.way is Way.SIGNED_PATH else ()
     return View(
         covers=tuple(cover for cover in covers if cover.switch not in lifted),
-        first_processings=() if Switch.UPLOAD in lifted else standing.first_processings,
+        bindings=() if Switch.UPLOAD in lifted else standing.bindings,
         until=until,
     )
 

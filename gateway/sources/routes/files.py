@@ -47,12 +47,12 @@ async def file_response(
     """
     requested_range = range_asked(request)
     piece_bytes = AHEAD_BYTES if gateway.limits.files.running < _MAX_LARGE_CHUNK_DOWNLOADS else CHUNK_BYTES
-    view = await gateway.files.admit(client, parsed)
-    headers = _url_headers(parsed, tag, view.until)
+    admitted = await gateway.files.admit(client, parsed)
+    headers = _url_headers(parsed, tag, admitted.until)
 
     is_conditional = "If-None-Match" in request.headers or "If-Modified-Since" in request.headers
     if request.method == "HEAD" or is_conditional:
-        async with gateway.files.open(client, parsed, _PROBE_RANGE, piece_bytes) as file:
+        async with gateway.files.open(client, admitted, _PROBE_RANGE, piece_bytes) as file:
             _check_preconditions(request, file)
             if _client_has_file(request, file):
                 return head_only(304, headers | _validators(file))
@@ -61,14 +61,14 @@ async def file_response(
                 return head_only(200, headers | _validators(file) | _body_headers(parsed, whole_file))
 
     async with AsyncExitStack() as stack:
-        file = await stack.enter_async_context(gateway.files.open(client, parsed, requested_range, piece_bytes))
+        file = await stack.enter_async_context(gateway.files.open(client, admitted, requested_range, piece_bytes))
         _check_preconditions(request, file)
         if not _matches_if_range(request, file):
             # The client has parts of another version, so it gets the whole file.
             requested_range = None
             if file.part:
                 await stack.aclose()
-                file = await stack.enter_async_context(gateway.files.open(client, parsed, None, piece_bytes))
+                file = await stack.enter_async_context(gateway.files.open(client, admitted, None, piece_bytes))
         if requested_range and file.file_bytes is not None and not requested_range.within(file.file_bytes):
             raise not_satisfiable(file.file_bytes)
 

@@ -666,6 +666,7 @@ READ_ONLY = {
         "catalog.folders",
         "catalog.uploads_by_id",
         "images.upload",
+        "images.viewed",
         "catalog.job_ids",
         "catalog.images_by_id",
         "jobs.next_lanes",

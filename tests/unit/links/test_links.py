@@ -353,7 +353,7 @@ async def test_new_sizes_of_one_image_share_the_query_for_its_upload(world):
     image_id = await world.completed()
     sizes = ["resize:10", "resize:20", "resize:30"]
 
-    with patch.object(world.images, "upload", wraps=world.images.upload) as queries:
+    with patch.object(world.images, "viewed", wraps=world.images.viewed) as queries:
         requests = [asyncio.create_task(world.http.get(signed(image_id, steps))) for steps in sizes]
         for steps in sizes:
             await row_of(world, image_id, steps)

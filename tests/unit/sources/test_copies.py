@@ -10,7 +10,7 @@ import pytest
 
 from common.domain.images.rendition import FailureCode
 from common.errors import OriginRefused, PictureRefused, RateLimited
-from gateway.sources import find_image, recent_failures
+from gateway.sources import find_image, look_up_path, recent_failures
 from tests.support.gateway import ALICE, slug
 from tests.support.polling import eventually
 from tests.support.sources import CAT, DAMAGED, LABELS, NEW, OLD, images, label, labels, made, shop, shown, status
@@ -19,7 +19,11 @@ from tests.support.sources import CAT, DAMAGED, LABELS, NEW, OLD, images, label,
 @contextmanager
 def later(seconds):
     clock = SimpleNamespace(monotonic=lambda: time.monotonic() + seconds, time=time.time)
-    with patch.object(recent_failures, "time", clock), patch.object(find_image, "time", clock):
+    with (
+        patch.object(recent_failures, "time", clock),
+        patch.object(find_image, "time", clock),
+        patch.object(look_up_path, "time", clock),
+    ):
         yield
 
 

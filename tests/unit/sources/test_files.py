@@ -168,9 +168,10 @@ async def test_downloads_have_their_own_limit_for_each_source_and_client():
 
         async def opened(address):
             client = SimpleNamespace(address=address, timings=Timings())
+            admitted = await gateway.files.admit(client, request)
             for count in range(MAX_FILES):
                 try:
-                    await downloads.enter_async_context(gateway.files.open(client, request, None, 1000))
+                    await downloads.enter_async_context(gateway.files.open(client, admitted, None, 1000))
                 except Unavailable:
                     return count
             return MAX_FILES

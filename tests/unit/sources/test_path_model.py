@@ -14,7 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from common.domain.sources.source import Source, SourcePath
-from gateway.sources import find_image, recent_failures, records
+from gateway.sources import find_image, look_up_path, recent_failures, records
 from gateway.state import Gateway
 from tests.support.gateway import ALICE
 from tests.support.pictures import photo_jpeg
@@ -181,7 +181,7 @@ async def test_a_path_behaves_as_its_states_say(seed, monkeypatch):
     async with shop(max_age=MAX_AGE) as world:
         life = Life(world, choose)
         clock = SimpleNamespace(monotonic=lambda: life.model.now, time=lambda: began + life.model.now)
-        for module in (find_image, recent_failures, records):
+        for module in (find_image, look_up_path, recent_failures, records):
             monkeypatch.setattr(module, "time", clock)
         world.images.database.clock = lambda: datetime.fromtimestamp(clock.time(), UTC)
         monkeypatch.setattr(find_image, "REVALIDATION_SECONDS", 60)

@@ -24,7 +24,7 @@ from PIL import Image, ImageChops, ImageOps
 from common.config.settings import load
 from common.dialects import Original
 from common.domain.steps import Crop, Redact, Text
-from common.domain.visibility.viewers import Standing
+from common.domain.visibility.hiding import path_bindings
 from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from common.formats import Format
 from tests.support.rendering import render
@@ -135,9 +135,9 @@ class ProtectedSource:
         if defaults.startswith("default="):
             presets = [*presets, defaults]
             defaults = ""
-        self.standing = Standing()
+        self.bindings = ()
         if defaults.startswith("first="):
-            self.standing = Standing(first_processings=(defaults.removeprefix("first="),))
+            self.bindings = path_bindings([defaults.removeprefix("first=")], {}, ())
             defaults = ""
         fields = {"public": True, "owner": "alice", "defaults": defaults, "unsigned": ["all"]}
         sources = {
@@ -161,7 +161,7 @@ class ProtectedSource:
         """
         request = self.parser.parse(*url.partition("?")[::2])
         undone = orientation if request.options.as_stored else 1
-        header = Original(Format.PNG, SIZE, orientation=undone, standing=self.standing)
+        header = Original(Format.PNG, SIZE, orientation=undone, bindings=self.bindings)
         steps = request.processing(header, (LOGO,) * len(request.mark_paths))
         if any(max(size) > 1000 for _, size in steps.sizes(SIZE)) and request.is_signed:
             raise InvalidProcessing("too large for a quick test")

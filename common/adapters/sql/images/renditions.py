@@ -17,8 +17,10 @@ from common.adapters.sql.images.owner_limits import OwnerLimiter, check_quota
 from common.adapters.sql.images.remakes import LOCKING_IMAGE, LOCKING_RENDITIONS, to_edit
 from common.adapters.sql.images.rows import inserting_renditions, new_rendition_rows
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
+from common.adapters.sql.images.viewed import path_flag, read_with_refusal
 from common.adapters.sql.jobs.job_change import change_jobs_in
 from common.adapters.sql.jobs.states import OF_IMAGE, retrying
+from common.adapters.sql.sources.refusals import is_image_refused
 from common.domain.images.focus_followers import follow_focus
 from common.domain.images.image import Original, Upload
 from common.domain.images.image_edit import ImageEdit, check_room, give_name
@@ -42,8 +44,14 @@ class SqlRenditionStore:
         self._locking_image = database.prepared(_LOCKING_UNTRASHED)
         self._adding = database.prepared(inserting_renditions(database))
         joined, image = join_image(RENDITIONS, is_postgres=database.is_postgres)
-        of_image = image.c.filename, image.c.trashed_at, image.c.public_from, image.c.public_until
-        self._selecting = database.prepared(select(RENDITIONS, *of_image).select_from(joined).where(_IS_THE_RENDITION))
+        selecting = (
+            select(RENDITIONS, image.c.filename, image.c.trashed_at).select_from(joined).where(_IS_THE_RENDITION)
+        )
+        self._selecting = database.prepared(selecting)
+        refusal = is_image_refused(image).label("is_refused"), path_flag(image), image.c.key
+        self._selecting_linked = database.prepared(
+            selecting.add_columns(image.c.public_from, image.c.public_until, *refusal)
+        )
         self._selecting_any = database.prepared(select(RENDITIONS).where(_IS_THE_RENDITION))
 
     async def add_rendition(
@@ -106,15 +114,21 @@ class SqlRenditionStore:
             return await change_jobs_in(self._db, connection, changing)
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
-        linked = await self.linked(image_id, processing)
-        return None if linked is None or linked.standing.is_trashed else linked.rendition
+        row = first_or_none(await self._db.rows(self._selecting, {"of_image": image_id, "of_processing": processing}))
+        return None if row is None or row["trashed_at"] else to_rendition(row, row["filename"])
 
     async def linked(self, image_id: UUID, processing: str) -> LinkedRendition | None:
-        row = first_or_none(await self._db.rows(self._selecting, {"of_image": image_id, "of_processing": processing}))
+        parameters = {"of_image": image_id, "of_processing": processing}
+        row = await read_with_refusal(self._db, self._selecting_linked, parameters)
         if row is None:
             return None
-        window = Window(row["public_from"], row["public_until"])
-        standing = Standing(is_trashed=row["trashed_at"] is not None, window=window)
+        standing = Standing(
+            is_trashed=row["trashed_at"] is not None,
+            is_refused=bool(row["is_refused"]),
+            is_being_erased=False,
+            window=Window(row["public_from"], row["public_until"]),
+            bindings=(),  # a link shows exactly its own steps
+        )
         return LinkedRendition(to_rendition(row, row["filename"]), standing)
 
     async def _add_new(

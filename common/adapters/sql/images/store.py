@@ -44,6 +44,7 @@ from common.adapters.sql.images.tables import IMAGES, KEY_LIFE, KEYS
 from common.adapters.sql.images.takedown_traces import bearing_marks, find_traces
 from common.adapters.sql.images.takedowns import Takedowns
 from common.adapters.sql.images.upload_quota import UploadQuota
+from common.adapters.sql.images.viewed import ViewedImages
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.states import OF_IMAGE
 from common.adapters.sql.schema.major_version import refuse_later_major
@@ -60,6 +61,7 @@ from common.domain.images.image import IdempotencyKey, Image, Upload
 from common.domain.images.key_request import KeyRequest
 from common.domain.images.rendition import PictureFile
 from common.domain.jobs.job import Job
+from common.domain.visibility.viewers import Viewed
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
 from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot, TakedownTraces
 
@@ -80,6 +82,7 @@ class SqlImageStore:
         self._changer = ImageChanger(database)
         self._takedowns = Takedowns(database)
         self._deletions = PendingDeletions(database)
+        self._viewed = ViewedImages(database)
 
         self._select_image = database.prepared(selecting_image(is_postgres=database.is_postgres))
         self._select_upload = database.prepared(select(IMAGES).where(_C.id == OF_IMAGE, ~_C.deleted))
@@ -121,6 +124,9 @@ class SqlImageStore:
 
     async def upload(self, image_id: UUID) -> Upload | None:
         return first_as(to_upload, await self._db.rows(self._select_upload, {"of_image": image_id}))
+
+    async def viewed(self, image_id: UUID) -> Viewed | None:
+        return await self._viewed.by_id(image_id)
 
     async def job(self, job_id: UUID) -> Job | None:
         return first_as(to_joined_job, await self._db.rows(self._select_job, {"job_id": job_id}))

@@ -6,14 +6,14 @@ See common/ports/path_store.py.
 from datetime import timedelta
 from uuid import UUID
 
-from sqlalchemy import case, delete, func, literal_column, select, update
+from sqlalchemy import delete, func, literal_column, select, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images import closed_files
 from common.adapters.sql.images.conversions import copy_columns, to_upload
 from common.adapters.sql.images.image_keys import lock_holder, retire_copy, withdraw_copy
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
-from common.adapters.sql.images.viewed import FIRST_STEPS, to_viewed
+from common.adapters.sql.images.viewed import STANDING, to_viewed
 from common.adapters.sql.sources.findings import NEVER, OF_SHA256, parameters_of, record_finding, this_moment
 from common.adapters.sql.sources.refusals import (
     IS_BLOCKED,
@@ -21,6 +21,8 @@ from common.adapters.sql.sources.refusals import (
     OF_OWNER,
     OF_PURGE,
     REFUSED_OF_SIZE,
+    REMEMBERED,
+    REMEMBERS_FILES,
     is_refused,
 )
 from common.adapters.sql.sources.tables import FETCHES, PURGES
@@ -42,20 +44,29 @@ class SqlPathStore:
         purged_at = select(PURGES.c.purged_at).where(PURGES.c.key_digest == OF_PURGE).scalar_subquery()
         always_one_row = select(literal_column("1")).subquery().outerjoin(IMAGES, holds_key)
         times = this_moment(database).label("now"), purged_at.label("purged_at")
-        refusals = IS_BLOCKED.label("is_blocked"), case((IS_COPY, is_refused(_C.sha256))).label("is_refused")
-        self._looking_up = database.prepared(
-            select(IMAGES, *FIRST_STEPS, *times, *refusals).select_from(always_one_row)
-        )
+        refusals = IS_BLOCKED.label("is_blocked"), REMEMBERS_FILES.label("remembers_files")
+        self._looking_up = database.prepared(select(IMAGES, *STANDING, *times, *refusals).select_from(always_one_row))
         self._selecting_refused = database.prepared(select(REFUSED_OF_SIZE.subquery()))
+        self._selecting_remembered = database.prepared(REMEMBERED)
 
     async def look_up(self, owner: str, key: str) -> PathState:
         (row,) = await self._db.rows(self._looking_up, _of_path(owner, key))
         is_purged = row["purged_at"] is not None and NEVER < row["purged_at"] <= row["now"]
-        holder = None if row["id"] is None else to_viewed(row, is_refused=bool(row["is_refused"]))
-        return PathState(holder, row["now"], row["purged_at"] if is_purged else None, bool(row["is_blocked"]))
+        upload = None if row["id"] is None else to_upload(row)
+        return PathState(
+            holder=None if upload is None else to_viewed(upload, row),
+            now=row["now"],
+            purged_at=row["purged_at"] if is_purged else None,
+            has_takedown=bool(row["is_blocked"]),
+            remembers_files=bool(row["remembers_files"]),
+            has_labels=upload is not None and upload.is_pinned_by_labels(),
+        )
 
-    async def refused_hashes(self, owner: str, key: str, size_bytes: int) -> set[str]:
-        rows = await self._db.rows(self._selecting_refused, _of_path(owner, key) | {"of_size": size_bytes})
+    async def refused_hashes(self, owner: str, key: str, size_bytes: int | None) -> set[str]:
+        if size_bytes is None:
+            rows = await self._db.rows(self._selecting_remembered, {"of_purge": key_digest(owner, key)})
+        else:
+            rows = await self._db.rows(self._selecting_refused, _of_path(owner, key) | {"of_size": size_bytes})
         return {row["sha256"] for row in rows}
 
     async def is_closed(self, owner: str, key: str | None, sha256: str) -> bool:
