@@ -79,6 +79,8 @@ class PathStore(Protocol):
 
         That is so if the key's path remembers the file, and no upload of it has the key. It is also so if the owner has
         the file only in the trash, or had it there when that was emptied.
+
+        A hidden file doesn't count. Every upload of it is refused, with an error that says how to lift that.
         """
 
     async def forget_closed(self, owner: str, key: str) -> None:

@@ -14,7 +14,7 @@ from sqlalchemy import ColumnElement, Insert, Text, bindparam, delete, exists, o
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images.tables import IMAGES, IS_COPY, TRASHED_FILES
+from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IS_COPY, TRASHED_FILES
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.images.image import Image, Original, Upload
 from common.domain.visibility.closing import leaves_closed
@@ -93,7 +93,8 @@ async def is_closed(db: Database, owner: str, key: str | None, sha256: str) -> b
     closed = was_trashed & ~has_upload.where(_C.trashed_at.is_(None))
     if key:
         closed |= is_remembered(key) & ~has_upload.where(_C.key == key)
-    return bool((await db.execute(select(closed))).scalar())
+    is_hidden_file = exists().where(HIDDEN_FILES.c.owner == owner, HIDDEN_FILES.c.sha256 == sha256)
+    return bool((await db.execute(select(closed & ~is_hidden_file))).scalar())
 
 
 def _record(image: Original, key: str) -> dict[str, Any]:
