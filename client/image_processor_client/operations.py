@@ -163,12 +163,16 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
         page = await self._service.request_json("GET", "/api/v1/sources")
         return cast(list[Source], page["items"])
 
-    async def purge(self, url: str | None = None, *, key: str | None = None) -> list[str]:
+    async def purge(self, url: str | None = None, *, key: str | None = None, force: bool = False) -> list[str]:
         """Marks a source's picture as stale, so that the next request for it asks the origin again.
 
         Give either any `url` of the picture, or its `key`. Returns the cache tags with which to purge it from a CDN.
+
+        With `force`, the path also forgets the files that were closed there, such as a trashed upload's. The origin's
+        same file then shows again.
         """
-        purge = await self._service.request_json("POST", "/api/v1/purges", json=request_fields(url=url, key=key))
+        body = request_fields(url=url, key=key, force=force or None)
+        purge = await self._service.request_json("POST", "/api/v1/purges", json=body)
         return cast(list[str], purge["tags"])
 
     async def retry(self, image_id: str) -> Image:
@@ -218,6 +222,7 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
         public_until: datetime | str | EllipsisType | None = ...,
         key: str | None = None,
         replace: bool = False,
+        uncover: bool = False,
         trashed: bool | None = None,
         if_match: str | None = None,
     ) -> Image:
@@ -229,12 +234,18 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
             focus: The point that crops keep, as fractions from the left and the top, such as `(0.3, 0.7)`. None
                 removes it.
             public_from, public_until: As in `upload`. None removes that time.
-            key, replace, trashed: See `move`, `trash` and `restore`.
+            key, replace, uncover, trashed: See `move`, `trash` and `restore`.
             if_match: An ETag from `get_with_etag`. If the image has changed since, this raises Refused
                 (`precondition-failed`).
         """
         changes = request_fields(
-            tags=tags, metadata=metadata, filename=filename, key=key, replace=replace or None, trashed=trashed
+            tags=tags,
+            metadata=metadata,
+            filename=filename,
+            key=key,
+            replace=replace or None,
+            uncover=uncover or None,
+            trashed=trashed,
         )
         # The default is `...`, because None is a value here: it removes the label.
         removable = {"focus": focus, "public_from": public_from, "public_until": public_until}
@@ -244,14 +255,17 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
             Image, await self._service.request_json("PATCH", _image_path(image_id), json=changes, headers=headers)
         )
 
-    async def move(self, image_id: str, key: str, *, replace: bool = False) -> Image:
+    async def move(self, image_id: str, key: str, *, replace: bool = False, uncover: bool = False) -> Image:
         """Gives an image another key.
 
         Its id and its links stay. Raises Refused (`key-taken`) if another image has that key.
         With `replace`, the other image loses the key and becomes an earlier version. So moving an earlier version to
         its former key restores that version.
+
+        Raises Refused (`would-uncover`) if the other image hides something that this one doesn't, unless you also give
+        `uncover`.
         """
-        return await self.update(image_id, key=key, replace=replace)
+        return await self.update(image_id, key=key, replace=replace, uncover=uncover)
 
     async def trash(self, image_id: str) -> Image:
         """Puts an image into the trash.

@@ -53,6 +53,7 @@ class KeyedUploadOptions(UploadOptions, total=False):
     """The options of `upload` for a picture that may have a key, and so may replace another image."""
 
     replace: bool
+    uncover: bool | None
     respect_trash: bool | None
 
 
@@ -101,6 +102,7 @@ class Uploads:
         public_until: datetime | str | None = None,
         key: str | None = None,
         replace: bool = False,
+        uncover: bool = False,
         respect_trash: bool = False,
     ) -> Image:
         """Uploads a picture: a path, an open file or its bytes.
@@ -121,12 +123,14 @@ class Uploads:
                 with a zone, or a text such as `2030-01-31T18:00:00+01:00`.
             key: Your own name for the image. The same key and bytes again return the existing image. Other bytes or
                 steps are refused.
-            replace: Lets the upload replace the image that has the key. For the same bytes, the new steps must keep
-                all that is hidden. The new image takes the key only when it is completed, so `wait` for it. If it
+            replace: Lets the upload replace the image that has the key. The new steps must keep all that it
+                hides. The new image takes the key only when it is completed, so `wait` for it. If it
                 fails, the old image keeps the key. The new image inherits the tags, the metadata and the two times,
                 unless you give them. The old image is kept, without a key.
-            respect_trash: Refuses the upload with `trashed-file` if the same bytes were trashed at its key. Use it in
-                a program that sends the same files again and again.
+            uncover: With `replace`, lets the upload hide less than the old image does. Otherwise that is refused with
+                `would-uncover`, or with `key-taken` for the same bytes.
+            respect_trash: Refuses the upload with `trashed-file` if the same bytes were trashed, or were closed to
+                strangers at its key. Use it in a program that sends the same files again and again.
 
         Also raises OSError if the file can't be read.
         """
@@ -140,6 +144,7 @@ class Uploads:
             public_until=public_until,
             key=key,
             replace=replace,
+            uncover=uncover or None,
             respect_trash=respect_trash or None,
         )
         async with self._service.file_turn():

@@ -124,10 +124,10 @@ export class Client {
     }
   }
 
-  async move(image, key, { replace, ...others } = {}) {
+  async move(image, key, { replace, uncover, ...others } = {}) {
     refuseWindow(others)
     if (!key) throw new TypeError('Give the new key, as in move(image, "shoes/red.jpg").')
-    return this.update(image, { key, replace })
+    return this.update(image, { key, replace, uncover })
   }
 
   async trash(image) {
@@ -244,9 +244,9 @@ export class Client {
     return (await this.read(`${API}/sources`)).items
   }
 
-  async purge(picture) {
-    const json = typeof picture === "string" || picture instanceof URL ? { url: picture } : { key: picture.key }
-    return (await this.read(`${API}/purges`, { method: "POST", json })).tags
+  async purge(picture, { force } = {}) {
+    const target = typeof picture === "string" || picture instanceof URL ? { url: picture } : { key: picture.key }
+    return (await this.read(`${API}/purges`, { method: "POST", json: { ...target, force } })).tags
   }
 
   async retry(image) {

@@ -216,6 +216,10 @@ export interface UploadOptions extends Terms, Sending {
   key?: string
   /** If other bytes have the `key`, the new image takes it when it is completed. If it fails, nothing changes. */
   replace?: boolean
+  /** With `replace`, the new image may hide less than the old one. Otherwise that throws Refused (`would-uncover`, or `key-taken` for the same bytes). */
+  uncover?: boolean
+  /** Throws Refused (`trashed-file`) if the same bytes were trashed, or were closed to strangers at the `key`. */
+  respect_trash?: boolean
   /** By default, a random one for this call. */
   idempotencyKey?: string
 }
@@ -270,7 +274,7 @@ export interface RequestOptions extends Sending {
 }
 
 /** `metadata` is merged, and the other values replace. Null removes a member of `metadata`, the focus or a time. */
-export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus" | "trashed"> & Pick<Terms, "public_from" | "public_until"> & { key: string; replace: boolean }>
+export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus" | "trashed"> & Pick<Terms, "public_from" | "public_until"> & { key: string; replace: boolean; uncover: boolean }>
 
 /** Every method can throw Refused and Unreachable. */
 export class Client {
@@ -297,8 +301,9 @@ export class Client {
   /**
    * Gives an image another key. Its id and its links stay. Throws Refused (`key-taken`) if another image has that key.
    * With `replace`, that image becomes an earlier version instead. This is how you restore an earlier version.
+   * Throws Refused (`would-uncover`) if that image hides something that this one doesn't, unless you also give `uncover`.
    */
-  move(image: Id, key: string, options?: { replace?: boolean }): Promise<Image>
+  move(image: Id, key: string, options?: { replace?: boolean; uncover?: boolean }): Promise<Image>
   /** Its links stop working and its key is free. It is deleted at its `purge_at`. */
   trash(image: Id): Promise<Image>
   /** Takes an image out of the trash, with the key that it had or with `key`. Throws as `move` does. */
@@ -351,8 +356,11 @@ export class Client {
   folders(filter?: { keyPrefix?: string }): AsyncGenerator<{ key_prefix: string }>
   /** The sources whose owner you are. */
   sources(): Promise<Source[]>
-  /** Makes the next request for a source's picture ask the origin. Takes any of its URLs, or its key. Returns the tags for a CDN. */
-  purge(picture: string | URL | { key: string }): Promise<string[]>
+  /**
+   * Makes the next request for a source's picture ask the origin. Takes any of its URLs, or its key. Returns the tags for a CDN.
+   * With `force`, the path also forgets the files that were closed there, so the origin's same file shows again.
+   */
+  purge(picture: string | URL | { key: string }, options?: { force?: boolean }): Promise<string[]>
   /** Queues an image's failed renditions again. */
   retry(image: Id): Promise<Image>
   /** Does that for all accounts, or only for one error code, and returns the number of renditions. For admins. */

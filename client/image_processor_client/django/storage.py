@@ -207,7 +207,7 @@ class ImageProcessorStorage(Storage):
         try:
             is_new = self._upload_if_new(name, cast(BinaryIO, content))
         except Refused as error:
-            if error.slug == "key-taken":
+            if error.slug in ("key-taken", "would-uncover"):
                 raise FileExistsError(name) from error
             error.add_note(f"The file {name} was not saved.")
             if error.slug == "unsupported-media-type":

@@ -393,6 +393,14 @@ async def test_a_purge_is_of_a_url_or_of_a_key(client: Either, server: Server) -
     ]
 
 
+async def test_a_purge_can_be_forced(client: Either, server: Server) -> None:
+    server.on("POST", "/api/v1/purges", httpx.Response(200, json={"tags": ["k-1"]}))
+
+    await client.purge(key="shop/a.jpg", force=True)
+
+    assert [json.loads(request.content) for request in server.requests] == [{"key": "shop/a.jpg", "force": True}]
+
+
 async def test_retrying_all_follows_the_cursor(client: Either, server: Server) -> None:
     pages = {"jobs": 1000, "next_cursor": "c"}, {"jobs": 5, "next_cursor": None}
     server.on("POST", "/api/v1/retries", *(httpx.Response(202, json=page) for page in pages))
