@@ -27,7 +27,15 @@ from common.domain.images.window import Window
 from common.domain.processings.processing import Processing
 from common.domain.sources.cloudinary import Cloud, version_of
 from common.domain.sources.source import Source, SourcePath
-from common.errors import BadRequest, ImageNotFound, InvalidParameter, KeyTaken, PreconditionFailed, Unavailable
+from common.errors import (
+    BadRequest,
+    ImageNotFound,
+    InvalidParameter,
+    KeyTaken,
+    PreconditionFailed,
+    Unavailable,
+    WouldUncover,
+)
 from common.formats import Format
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -301,7 +309,10 @@ class CloudPictures:
 
         try:
             moved = await self._change_picture(old_id, Change(key=key, sets_key=True, overwrites=overwrites))
-        except KeyTaken:
+        except KeyTaken as error:
+            # For the same file, the refusal is a plain KeyTaken. An overwrite has no other reason for it.
+            if overwritten or isinstance(error, WouldUncover):
+                raise uncovering_refusal(new_id) from None
             raise BadRequest(f"to_public_id {new_id} already exists. Choose another, or send overwrite=true.") from None
         finally:
             self.drop_from_cache(old_id, new_id)
@@ -364,6 +375,14 @@ class CloudPictures:
 
     async def _read_image(self, image_id: UUID) -> Image | None:
         return await self._paid.images.get(image_id)
+
+
+def uncovering_refusal(public_id: str) -> BadRequest:
+    """Returns the error for an overwrite that would show what the picture hides. This API has no way to insist."""
+    return BadRequest(
+        f"The picture {public_id} hides something that the new one would show, so it wasn't overwritten. "
+        "To replace it anyway, destroy it first."
+    )
 
 
 def _default_extension(kind: Format) -> str:

@@ -35,6 +35,7 @@ from common.errors import (
     KeyTaken,
     Unavailable,
     UnsupportedMedia,
+    WouldUncover,
 )
 from common.formats import Format, opt_ins_of
 from common.ports import Ports
@@ -43,7 +44,7 @@ from common.ports.work_limits import Client, ReceivedFile, WorkLimits
 from gateway.cloudinary.access_control import ACCESS_CONTROL
 from gateway.cloudinary.anonymous_limits import AnonymousLimits
 from gateway.cloudinary.fields import Fields
-from gateway.cloudinary.manage_pictures import CloudPictures
+from gateway.cloudinary.manage_pictures import CloudPictures, uncovering_refusal
 from gateway.cloudinary.signatures import is_signed
 from gateway.cloudinary.transform_file import EagerVariant, Transformer
 from gateway.cloudinary.upload_options import (
@@ -166,6 +167,8 @@ class CloudUploads:
             pending = await self._validate_and_transform(request, file, previous, stack)
             try:
                 accepted = await self._store(request, pending)
+            except WouldUncover:
+                raise uncovering_refusal(options.public_id) from None
             except KeyTaken:  # A concurrent upload has taken the public id, and this upload may not overwrite.
                 if not options.has_chosen_id:
                     raise BadRequest("The random public_id is taken. Try again.") from None

@@ -15,6 +15,7 @@ from tests.support.fake_cloud import (
     cloud,
     refusal,
     same_second,  # noqa: F401 - a fixture
+    signed,
 )
 from tests.support.gateway import ALICE
 from tests.support.overlaps import Overlaps
@@ -275,3 +276,22 @@ async def test_delete_resources_overlaps_its_pictures():
 
         assert response.json()["deleted"] == dict.fromkeys("abcdef", "deleted") | {"x": "not_found"}
         assert removals.peak == 4
+
+
+@pytest.mark.parametrize("way", ["upload", "rename", "rename of the same file"])
+async def test_an_overwrite_that_would_uncover_is_refused(way):
+    async with cloud() as shop:
+        hiding_id = await shop.world.uploaded(content=RED, key="shop/a", processing="redact:2x2+0+0")
+        await shop.upload(RED if way == "rename of the same file" else BLUE, public_id="b")
+
+        async def overwrite():
+            if way == "upload":
+                return await shop.post(signed({"public_id": "a"}), BLUE)
+            return await shop.call("rename", from_public_id="b", to_public_id="a", overwrite="true")
+
+        status, message = refusal(await overwrite())
+
+        assert (status, "destroy it first" in message) == (400, True)
+        assert [image["id"] for image in await shop.images("?key=shop/a")] == [str(hiding_id)]
+        await shop.call("destroy", public_id="a")
+        assert (await overwrite()).status_code == 200
