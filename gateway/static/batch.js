@@ -124,7 +124,8 @@ function showEnd() {
 
 function listOf(title, some) {
   const remedies = some.map(({ remedy }) => remedy).filter(Boolean)
-  // A tile's own button may have been pressed since.
-  const all = () => some.forEach(({ remedy }) => remedy && remedy[1]())
-  return { title, lines: some.map(({ folder, name, reason }) => [folder + name, reason]), action: remedies.length > 0 && [remedies[0][0], all] }
+  const label = remedies[0]?.[0]
+  // A tile's own button may have been pressed since. And "Try again" must not replace another file anyway.
+  const all = () => some.forEach(({ remedy }) => remedy && remedy[0] === label && remedy[1]())
+  return { title, lines: some.map(({ folder, name, reason }) => [folder + name, reason]), action: remedies.length > 0 && [label, all] }
 }

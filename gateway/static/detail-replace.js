@@ -8,6 +8,7 @@ import { replace } from "./replace.js"
 import { restoreVersion, wasRestored } from "./restore-version.js"
 import { user } from "./session.js"
 import { trashReplaced } from "./trash.js"
+import { WOULD_UNCOVER } from "./words.js"
 
 const LINKS_IN_GENERAL = "Links with /i/ still show the old picture. Only links by a source's path show the new one, once caches expire."
 const NO_VERSION = "This picture has no path, so there will be no earlier version to restore. The old picture stays in the list until you delete it."
@@ -41,7 +42,8 @@ function showNotice() {
 
 const refusal = () => whyNotReplaced(image) || (notices.get(image.id)?.isRunning && "This picture is being replaced already.")
 
-async function start(files) {
+// `uncover`: the user has agreed that the new picture may show what the old one hides.
+async function start(files, { uncover } = {}) {
   const wrong = refusal() || (files.length > 1 && "Drop one file to replace this picture. To add pictures, go back to the list.")
   if (wrong || !files.length) return wrong && say(wrong)
   const [old, file, stopping] = [image, files[0], new AbortController()]
@@ -60,14 +62,22 @@ async function start(files) {
   let done
   try {
     await save(old.id)
-    done = await replace(old.id, file, tell, stopping.signal)
+    done = await replace(old.id, file, tell, stopping.signal, { uncover })
   } catch (error) {
     if (stopping.signal.aborted) return notify(old.id, {})
-    const why = `${file.name} didn't replace this picture. ${error.message} Nothing has changed.`
-    if (image?.id !== old.id) say(`${old.filename} wasn't replaced. ${error.message}`)
-    return notify(old.id, { parts: [make("p", {}, why), button("OK", () => notify(old.id, {}))], isBad: true })
+    return explainFailure(old, file, error)
   }
   await goOn(old, done)
+}
+
+function explainFailure(old, file, error) {
+  const wouldUncover = error.slug === "would-uncover"
+  const reason = wouldUncover ? WOULD_UNCOVER : error.message
+  if (image?.id !== old.id) say(`${old.filename} wasn't replaced. ${reason}`)
+  const text = make("p", {}, `${file.name} didn't replace this picture. ${reason} Nothing has changed.`)
+  const anyway = wouldUncover && button("Replace anyway", () => start([file], { uncover: true }))
+  const close = button("OK", () => notify(old.id, {}))
+  notify(old.id, { parts: [text, anyway, close].filter(Boolean), isBad: true })
 }
 
 // Returns the button that restores an earlier version, if the user may.

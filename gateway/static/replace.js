@@ -16,14 +16,15 @@ const SAME_UNCOVERED = "This is the file that the picture already has, and it wo
 
 // `tell` gets what `upload` tells, and null once the file is sent. `signal` stops the sending. Returns the new `image`, and the names
 // of the sizes that it is `missing`, and of those that are left out for `hiding` an area. If it throws, nothing has changed.
-export async function replace(id, file, tell, signal) {
+// With `uncover`, the new picture may show what the old one hides.
+export async function replace(id, file, tell, signal, { uncover }) {
   // Another replacement may have taken its key since it was opened.
   const old = await service.get(id)
   // An area is measured in the old file's pixels, so in the new file it would cover something else.
   const hiding = Object.keys(old.renditions).filter((name) => old.renditions[name].hides.includes("area"))
   const renditions = Object.fromEntries(Object.entries(old.renditions).filter(([name]) => !hiding.includes(name)))
   const { sizes, missing } = await sizesOf({ ...old, renditions })
-  const sent = await send({ ...old, renditions }, file, sizes, tell, signal).catch((error) => {
+  const sent = await send({ ...old, renditions }, file, sizes, tell, signal, uncover).catch((error) => {
     // The service's own words are for a program that chose the steps.
     throw error.slug === "key-taken" && hiding.length ? new Error(SAME_UNCOVERED, { cause: error }) : error
   })
@@ -58,11 +59,11 @@ async function sizesOf(old) {
   return { sizes: all.filter(([, steps]) => steps), missing: all.filter(([, steps]) => !steps).map(([name]) => name) }
 }
 
-async function send(old, file, sizes, tell, signal) {
+async function send(old, file, sizes, tell, signal, uncover) {
   // The picture keeps its name, with the new file's ending.
   const ending = title(old) === old.filename ? "" : file.name.slice(title({ filename: file.name }).length)
   // With the key, the service passes the tags, the metadata and the window on.
-  const kept = old.key ? { key: old.key, replace: true } : { tags: old.tags, metadata: old.metadata, ...windowOf(old) }
+  const kept = old.key ? { key: old.key, replace: true, uncover } : { tags: old.tags, metadata: old.metadata, ...windowOf(old) }
   const terms = { ...kept, filename: title(old) + ending }
   const bare = () => upload(file, [], tell, signal, { ...terms, processing: "none" })
   if (!sizes.length) return Object.keys(old.renditions).join() === "default" ? upload(file, [], tell, signal, terms) : bare()

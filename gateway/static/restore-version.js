@@ -5,6 +5,7 @@ import { refresh, save } from "./detail-state.js"
 import { confirmed, say } from "./dom.js"
 import { rereadFolders } from "./folders.js"
 import { forget } from "./list.js"
+import { WOULD_UNCOVER } from "./words.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
 
@@ -26,7 +27,7 @@ export async function restoreVersion(id) {
   const { value: holder } = await patient.images({ key, owner: earlier.owner }).next()
   if (holder && !(await mayDisplace(earlier, holder))) return undefined
   // If the key was free, a picture that has taken it meanwhile stays.
-  await patient.move(earlier, key, { replace: Boolean(holder) })
+  if (!(await moveBack(earlier, key, Boolean(holder)))) return undefined
 
   // Each has changed from one list to the other. A source's copy is deleted instead.
   forget(id)
@@ -36,6 +37,23 @@ export async function restoreVersion(id) {
   rereadFolders()
   say(`${earlier.filename} is restored.`)
   return holder
+}
+
+/**
+ * Gives the version its key. Asks first if that would show what the current picture hides, and returns false if the user declines.
+ * @param {Image} earlier
+ * @param {string} key
+ * @param {boolean} replace
+ */
+async function moveBack(earlier, key, replace) {
+  try {
+    await patient.move(earlier, key, { replace })
+  } catch (error) {
+    if (/** @type {{ slug?: string }} */ (error).slug !== "would-uncover") throw error
+    if (!(await confirmed(`${WOULD_UNCOVER} Restore “${earlier.filename}” anyway?`, "Restore anyway"))) return false
+    await patient.move(earlier, key, { replace, uncover: true })
+  }
+  return true
 }
 
 /**

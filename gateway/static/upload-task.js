@@ -8,7 +8,7 @@ import { user } from "./session.js"
 import { chosenSizes } from "./sizes.js"
 import { checkSize, hasStalled, untilAnswered, uploadAnyLength } from "./uploads.js"
 import { followRenames } from "./whereabouts.js"
-import { isFinal } from "./words.js"
+import { isFinal, WOULD_UNCOVER } from "./words.js"
 
 // One check at a time keeps the order, and lets each see the names and bytes that earlier files have taken.
 const checking = limited(1)
@@ -34,6 +34,8 @@ export class UploadTask {
   remedy = null
   #stopping
   #isTwinWanted = false
+  // True once the user has agreed that this file may show what the picture of its name hides.
+  #mayUncover
   // Resolves when it is no longer under way.
   #arrival = null
   #chosenFolder
@@ -73,7 +75,7 @@ export class UploadTask {
       if (answer === "skip") throw new Skipped("Another picture has this name.")
       if (answer === "keep") await this.#checkInTurn(options, true)
       const { filename, key } = this
-      const terms = { filename, key, ...(answer === "replace" && { replace: true }) }
+      const terms = { filename, key, ...(answer === "replace" && { replace: true, uncover: this.#mayUncover }) }
       const send = () => receive(this.row, filename, uploadAnyLength(this.file, this.sizes, (part) => this.#tell(part), signal, terms))
       this.take(await sending(send))
       rereadFolders()
@@ -149,9 +151,15 @@ export class UploadTask {
       this.#isTwinWanted = true
       this.run()
     }
+    const replaceAnyway = () => {
+      this.#mayUncover = true
+      this.ifTaken = "replace"
+      this.run()
+    }
     const mayRetry = state === "failed" && (hasStalled(error) || !HOPELESS.includes(error.status))
-    this.#become(state, error.message, error.twin ? ["Add anyway", addAnyway] : mayRetry && ["Try again", () => this.run()])
-    this.row.unsent(state, error.message, [this.remedy || ["Remove", () => dropUpload(this.row)]])
+    if (error.slug === "would-uncover") this.#become(state, WOULD_UNCOVER, ["Replace anyway", replaceAnyway])
+    else this.#become(state, error.message, error.twin ? ["Add anyway", addAnyway] : mayRetry && ["Try again", () => this.run()])
+    this.row.unsent(state, this.reason, [this.remedy || ["Remove", () => dropUpload(this.row)]])
     filterUpload(this.row)
   }
 

@@ -18,7 +18,7 @@ export function checkSize(file) {
 }
 
 // `renditions`: a list of [name, steps]. `tell` gets a part of 1 while the file is on its way, or a text if it has to wait.
-// `terms` may have `filename`, `key`, `replace`, `tags` and `metadata`.
+// `terms` may have `filename`, `key`, `replace`, `uncover`, `tags` and `metadata`.
 // Returns the image resource. Throws the client's errors, or an AbortError if `signal` stops it.
 export async function upload(file, renditions, tell, signal, terms = {}) {
   checkSize(file)

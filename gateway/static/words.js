@@ -57,3 +57,6 @@ export const afterRetry = ({ filename, delay }) => `${filename} ${isPausing(dela
 
 // After these, the same can succeed without a change. An admin may also have raised a limit.
 export const mayRetry = ({ code }) => (["attempts-exhausted", "cancelled"].includes(code) && !user().isReader) || (user().isAdmin && code !== "corrupt-image")
+
+// The service's own words for `would-uncover` are for a program.
+export const WOULD_UNCOVER = "The current picture hides an area or faces, and its path would show them again."

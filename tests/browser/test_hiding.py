@@ -145,6 +145,35 @@ def test_the_same_file_does_not_replace_a_picture_with_a_hidden_area(page, stack
     assert [each["id"] for each in listed(stack, "same")] == [image["id"]]
 
 
+def test_a_version_that_shows_the_area_is_restored_only_if_the_user_agrees(page, stack):
+    old = plate(stack, "door.png")
+    stored(stack, "door.png", HIDING, halves("red", "white"), key="shop/door.png", replace="true")
+    opened(page, stack, old)
+
+    page.get_by_role("button", name="Restore this version").click()
+
+    expect(page.locator("#question")).to_contain_text("its path would show them again")
+    assert read(stack, old)["key"] is None
+    page.get_by_role("button", name="Restore anyway").click()
+    expect(page.get_by_text("door.png is restored.")).to_be_visible()
+    assert read(stack, old)["key"] == "shop/door.png"
+
+
+def test_an_upload_of_the_same_name_uncovers_only_if_the_user_agrees(page, stack):
+    old = stored(stack, "gate.png", HIDING, halves("red", "blue"), key="gate.png")
+    page.goto(stack.url)
+    expect(page.locator(".row .name")).to_have_text(["gate.png"])
+
+    page.set_input_files("#files", file("gate.png", halves("red", "white")))
+    page.get_by_role("button", name="Replace", exact=True).click()
+
+    anyway = page.get_by_role("button", name="Replace anyway").first
+    expect(anyway).to_be_visible()
+    assert [each["id"] for each in listed(stack, "gate")] == [old["id"]]
+    anyway.click()
+    wait_until(lambda: read(stack, old)["former_key"] == "gate.png")
+
+
 def test_a_replacement_keeps_its_blurred_first_size_if_another_size_does_not_fit(page, stack):
     image = stored(stack, "wide.png", "blur:30", halves("red", "blue"), key="w.png", rendition="end=crop:50x50+550+0")
     notice = opened(page, stack, image).locator("#replacing")

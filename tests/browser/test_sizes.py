@@ -36,6 +36,10 @@ def test_a_size_with_a_hidden_area_is_left_out_of_a_replacement(page, stack, pro
     detail = opened(page, stack, stored(stack, "car.jpg", processing, key="cars/car.jpg", **form))
 
     page.set_input_files("#replacement", LARGER)
+    if left_out == "default":  # the first size binds the path
+        expect(detail.locator("#replacing")).to_contain_text("its path would show them again. Nothing has changed.")
+        assert len(listed(stack, "car")) == 1
+        detail.get_by_role("button", name="Replace anyway").click()
 
     expect(detail.locator("#replacing")).to_contain_text("Replaced.")
     new, _ = listed(stack, "car")
