@@ -3,6 +3,7 @@
 With a `StepEdit`, the service draws the boxes. With a `FileEdit`, the user has edited the picture. Both have:
 - `identity`: a text by which a repeated command recognizes the picture that it has uploaded before.
 - `redact`: returns the redacted picture.
+- `covers_redactions_of`: says whether the picture itself hides all that the image's renditions redact.
 - `losses`: says what this kind of edit loses.
 """
 

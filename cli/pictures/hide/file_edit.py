@@ -64,6 +64,10 @@ class FileEdit:
             )
         return RedactedPicture(without_embedded(self._redacted.content, self._limits), self._redacted.suffix)
 
+    def covers_redactions_of(self, _: Image) -> bool:
+        """Returns False, because nobody can tell what the user has painted over."""
+        return False
+
     def losses(self, _: Image) -> list[str]:
         """Returns what the image loses by being replaced with the file, as phrases for the user."""
         return [

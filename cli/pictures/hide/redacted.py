@@ -17,14 +17,22 @@ class RedactedPicture:
 
 
 def kept_renditions(image: Image, redacted: RedactedPicture) -> dict[str, str]:
-    """Returns the steps of the redacted picture's renditions, by name. The image's first rendition comes first."""
+    """Returns the steps of the redacted picture's renditions, by name. The image's first rendition comes first.
+
+    The first one decides what the picture's path hides. So if the image has none, one that hides it all comes first.
+    """
     renditions = image["renditions"]
-    names = sorted(renditions, key=lambda name: name != image["rendition"])
+    first_names = [image["rendition"]] if image["rendition"] else image["hiding_renditions"]
+    names = sorted(renditions, key=lambda name: name not in first_names)
     return {
-        name: renditions[name]["focus_processing"] or renditions[name]["processing"]
-        for name in names
-        if not why_rendition_is_lost(image, renditions[name], redacted)
+        name: _steps_of(image, name) for name in names if not why_rendition_is_lost(image, renditions[name], redacted)
     }
+
+
+def _steps_of(image: Image, name: str) -> str:
+    """Returns the steps that ask for a rendition again. It may still be waiting for those that hide something."""
+    rendition = image["renditions"][name]
+    return rendition["focus_processing"] or image["hiding_renditions"].get(name) or rendition["processing"]
 
 
 def why_rendition_is_lost(image: Image, rendition: Rendition, redacted: RedactedPicture) -> str | None:

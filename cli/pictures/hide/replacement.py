@@ -21,7 +21,7 @@ from cli.messages import RequestFailed, printable
 from cli.pictures.hide.edits import Edit
 from cli.pictures.hide.marks import MARK_START, hidden_ids, mark_for, marked_name
 from cli.pictures.hide.redacted import RedactedPicture, kept_renditions
-from image_processor_client import AsyncClient, ProcessingFailed
+from image_processor_client import AsyncClient, ProcessingFailed, Refused
 from image_processor_client.resources import Image
 
 MAX_UPLOAD_RENDITIONS = 20
@@ -109,13 +109,26 @@ class Replacement:
         # Refuse the original's file first. Otherwise a tool that syncs a folder could upload that file again, and the
         # unredacted picture would get the key back.
         await client.refuse_file(old["id"])
+        try:
+            return await self._send(redacted, sha256, current, renditions)
+        except Refused as error:
+            if error.slug != "would-uncover":
+                raise
+            raise RequestFailed(
+                "The image already hides an area or faces that the copy would show, so nothing was replaced. "
+                "Give STEPS that also have the redact steps of its renditions."
+            ) from None
+
+    async def _send(self, redacted: RedactedPicture, sha256: str, current: Image, renditions: dict[str, str]) -> Image:
         # `complete` adds the renditions that don't fit into the upload.
         first_renditions = dict(islice(renditions.items(), MAX_UPLOAD_RENDITIONS))
-        return await client.upload(
+        return await self._client.upload(
             redacted.content,
             filename=marked_name(current["filename"], self._mark(sha256), redacted.suffix),
-            key=old["key"],
+            key=current["key"],
             replace=self._had_key,
+            # The service compares only steps, and can't see what is painted over in the file.
+            uncover=self._had_key and self._edit.covers_redactions_of(current),
             # An upload that replaces an image inherits that image's tags, metadata and window.
             tags=None if self._had_key else current["tags"],
             metadata=None if self._had_key else current["metadata"],

@@ -12,7 +12,8 @@ from cli.messages import RequestFailed, WrongUsage, printable
 from cli.pictures.hide.redacted import RedactedPicture
 from common.domain.processings.processing import parse, split
 from common.domain.steps import Hidden, Redact
-from common.domain.visibility.hiding import hidden_by, hiding_steps
+from common.domain.visibility.hiding import PARTS, Binding, hidden_by, hiding_steps
+from common.domain.visibility.uncovering import dropped_step
 from common.errors import InvalidProcessing
 from common.formats import Size
 from image_processor_client import AsyncClient, Refused
@@ -149,6 +150,14 @@ class StepEdit:
         redactions = [step.canonical for step in self._redactions]
         processing = "|".join([*redactions, *_resize_steps(reduced_size), *output_steps])
         return RedactedPicture(await client.preview(image["id"], processing), f".{output_format}", reduced_size)
+
+    def covers_redactions_of(self, image: Image) -> bool:
+        """Returns whether STEPS paints over all areas and faces that the image's renditions hide, or wait to hide."""
+        painted = "|".join(step.canonical for step in self._redactions)
+        size = image["width"], image["height"]
+        processings = [each["processing"] for each in image["renditions"].values()]
+        processings += [image["processing"], *image["hiding_renditions"].values()]
+        return not any(dropped_step(Binding(processing, PARTS), [painted], size) for processing in processings)
 
     def losses(self, image: Image) -> list[str]:
         """Returns what the image loses by being encoded again, as phrases for the user."""
