@@ -73,6 +73,12 @@ EXCLUDE = Annotated[
 PDF = Annotated[bool, typer.Option("--pdf", help="also send PDF files")]
 VIDEO = Annotated[bool, typer.Option("--video", help="also send videos")]
 RAW = Annotated[bool, typer.Option("--raw", help="also send camera raw files")]
+INCLUDE_CLOSED = Annotated[
+    bool,
+    typer.Option(
+        "--include-closed", help="also send files that were trashed or otherwise closed to strangers, and publish them"
+    ),
+]
 API_KEY = Annotated[
     str | None,
     typer.Option(
@@ -147,6 +153,7 @@ def push(
         bool,
         typer.Option("--again", help="make existing results again, and overwrite them even if you have edited them"),
     ] = False,
+    include_closed: INCLUDE_CLOSED = False,
     as_json: Annotated[
         bool,
         typer.Option(
@@ -175,6 +182,8 @@ even if you have moved the folders.
 
     With --tag, it also tags the images of earlier runs. If it can't find one of those, it sends the file again.
 
+    It skips and counts the pictures that you have trashed or taken down, also with --again.
+
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
     from cli.api.api_client import choose_login
     from cli.moving.push.command import requested_renditions, requested_tags, run_push
@@ -188,7 +197,14 @@ even if you have moved the folders.
     tags = requested_tags(tag or [])
     extra_file_kinds = opt_ins_of(pdf=pdf, video=video, raw=raw)
     options = PushOptions(
-        paths, out, renditions, again=again, tags=tags, exclude=exclude or [], opt_ins=extra_file_kinds
+        paths,
+        out,
+        renditions,
+        again=again,
+        include_closed=include_closed,
+        tags=tags,
+        exclude=exclude or [],
+        opt_ins=extra_file_kinds,
     )
     _run_quietly("push", settings, lambda stop: run_push(settings, url, login, options, stop, as_json=as_json))
 
@@ -226,6 +242,10 @@ def import_(
         bool,
         typer.Option("--replace", help="fetch files that were imported before, and replace those that have changed"),
     ] = False,
+    uncover: Annotated[
+        bool, typer.Option("--uncover", help="with --replace, also replace pictures that hide an area or faces")
+    ] = False,
+    include_closed: INCLUDE_CLOSED = False,
     encoding: Annotated[
         str | None, typer.Option(metavar="NAME", help="the list's encoding if it isn't UTF-8 or UTF-16, as in cp1252")
     ] = None,
@@ -259,11 +279,11 @@ and their
     public ids become the image keys.
 
     If this was interrupted, run it again. It skips files whose image key exists, so it stores nothing twice.
-    It also skips the pictures that you have trashed or taken down, and names them in the report.
+    It also skips the pictures that you have trashed, taken down or otherwise closed, and names them in the report.
 
     With --replace, a changed file becomes a new image, which takes over the old image's key, tags and metadata. \
 The old image
-    stays, so its links keep working.
+    stays, so its links keep working. A file fails if it would show what the old image hides, unless you add --uncover.
 
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options or an unreadable list, \
 130 after Ctrl-C."""
@@ -278,6 +298,8 @@ The old image
     from common.domain.images.label_checks import MAX_TAGS
     from common.formats import opt_ins_of
 
+    if uncover and not replace:
+        raise WrongUsage("--uncover only concerns replacements; add --replace, or leave it out")
     settings = load()
     login = choose_login(settings, api_key, user, password, client_id, client_secret)
     # Unlike `push`, an import makes no rendition by default: it only stores the originals.
@@ -292,6 +314,8 @@ The old image
         key_prefix=key_prefix or "",
         verify=verify,
         replace=replace,
+        uncover=uncover,
+        include_closed=include_closed,
         opt_ins=extra_file_kinds,
     )
     # A list may give each picture tags of its own, as far as --tag has left room for them.
@@ -349,6 +373,10 @@ def purge(
     pictures: Annotated[
         list[str], typer.Argument(metavar="URL...", help="any URL of each picture, in any size or dialect")
     ],
+    force: Annotated[
+        bool,
+        typer.Option("--force", help="also show the origin's file again if it was trashed or otherwise closed here"),
+    ] = False,
     url: GATEWAY = None,
     api_key: API_KEY = None,
     user: USER = None,
@@ -368,7 +396,7 @@ def purge(
 
     settings = load()
     login = choose_login(settings, api_key, user, password, client_id, client_secret)
-    _run_quietly("purge", settings, lambda stop: run_purge(settings, url, login, pictures, stop))
+    _run_quietly("purge", settings, lambda stop: run_purge(settings, url, login, pictures, stop, force=force))
 
 
 @app.command()

@@ -14,18 +14,18 @@ from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 
 async def run_purge(
-    settings: Settings, url: str | None, login: Login, pictures: Sequence[str], stop: asyncio.Event
+    settings: Settings, url: str | None, login: Login, pictures: Sequence[str], stop: asyncio.Event, *, force: bool
 ) -> None:
-    """Purges the pictures at these URLs.
+    """Purges the pictures at these URLs. With `force`, their paths also forget the files that were closed there.
 
     Raises typer.Exit with the exit code, RequestFailed and WrongUsage.
     """
     async with logged_in(settings, url, login, stop) as client:
-        if not await finishes(_purge_all(client, pictures), stop):
+        if not await finishes(_purge_all(client, pictures, force=force), stop):
             raise typer.Exit(EXIT_STOPPED)
 
 
-async def _purge_all(client: AsyncClient, pictures: Sequence[str]) -> None:
+async def _purge_all(client: AsyncClient, pictures: Sequence[str], *, force: bool) -> None:
     """Purges each URL and prints its cache tags.
 
     If one is refused, the others are still purged.
@@ -33,9 +33,9 @@ async def _purge_all(client: AsyncClient, pictures: Sequence[str]) -> None:
     has_failed = False
     for picture in pictures:
         try:
-            tags = await client.purge(picture)
+            tags = await client.purge(picture, force=force)
             typer.echo(" ".join([picture, *tags]))
-            if all(tag.startswith("k-") for tag in tags):  # an image's tag is its id
+            if not force and all(tag.startswith("k-") for tag in tags):  # an image's tag is its id
                 typer.echo(f"Nothing was stored for {picture}. A purge covers one file, and no folder.", err=True)
         except Refused as error:
             has_failed = True

@@ -17,6 +17,7 @@ from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, h
 from tests.browser.interception import intercept
 from tests.browser.services import embedded, emptied
 from tests.support import pictures
+from tests.support.commands import run_command
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM
 
@@ -259,6 +260,17 @@ def test_a_copy_is_refreshed_by_the_page_and_by_the_command(page, shop, origin, 
     assert (ended.returncode, ended.stdout) == (1, f"{shop.url}{path} {tags}\n")
     assert f"Not purged: {shop.url}/s/none/cat.jpg: None of your sources" in ended.stderr
     assert Image.open(io.BytesIO(shop.http.get(path).content)).size == (200, 100)
+
+
+def test_only_a_forced_purge_shows_a_trashed_file_again(shop, origin, tmp_path):
+    path = "/s/supplier/closed.jpg"
+    (origin / "closed.jpg").write_bytes(SMALL)
+    image = stored(shop, "closed.jpg", key="supplier/closed.jpg")
+    shop.http.patch(image["links"]["self"], headers=shop.as_user(), json={"trashed": True}).raise_for_status()
+
+    for options, status in (((), 404), (("--force",), 200)):
+        assert run_command("purge", "--url", shop.url, shop.url + path, *options, cwd=tmp_path).returncode == 0
+        assert shop.http.get(path).status_code == status
 
 
 def test_with_presets_only_the_list_retries(page, strict):

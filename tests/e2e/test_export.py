@@ -47,12 +47,19 @@ class Library:
         assert ended.returncode == code, ended.stderr
         return ended.stdout + ended.stderr
 
+    def restore(self, *options, code=0):
+        """Imports the export into its own account, whose paths remember the deleted images that hid something."""
+        return self.run("import", "--include-closed", *options, code=code)
+
     def paths(self):
         return [json.loads(line)["path"] for line in (self.out / MANIFEST).read_text().splitlines()]
 
     def empty(self):
-        """Deletes the images, and returns their labels."""
-        images = list(self.client.images(tags=[self.tag]))
+        """Deletes the images, and returns their labels.
+
+        Earlier versions go first. Otherwise they would be trashed, and later imports would skip their files.
+        """
+        images = list(self.client.images(tags=[self.tag], order="oldest"))
         for image in images:
             self.client.delete(image["id"])
         return sorted(
@@ -102,7 +109,7 @@ def test_import_shows_nothing_that_a_rendition_hid(library, hiding):
     library.empty()
 
     for status in ("2 imported", "2 there already"):
-        said = library.run("import", "--rendition", "web=resize:30")
+        said = library.restore("--rendition", "web=resize:30")
 
         report = import_report(library)
         assert status in said
@@ -111,6 +118,27 @@ def test_import_shows_nothing_that_a_rendition_hid(library, hiding):
         assert (report["hidden"]["link"], report["hidden"]["error"]) == (image["result"]["url"], "")
         assert httpx.get(report["plain"]["link"]).status_code == 200
         assert list(steps_of(library, report["plain"]["id"])) == ["web"]
+
+
+def test_a_crop_that_followed_the_focus_follows_it_again(library):
+    steps = "redact:9x9+0+0|resize:20x20:fill:focus"
+    old_id = library.add("hidden", processing=steps)
+    library.client.update(old_id, focus=(0.9, 0.5))
+    at_focus = library.client.remake(old_id, "default")
+    library.client.add_rendition(old_id, "card", "redact:9x9+0+0|resize:10x30:fill:focus")
+    before = library.client.get(old_id)["renditions"]
+    library.run("export")
+    library.empty()
+
+    for status in ("1 imported", "1 there already"):
+        assert status in library.restore()
+
+        row = import_report(library)["hidden"]
+        after = library.client.get(row["id"])["renditions"]
+        for field in ("processing", "focus_processing"):
+            assert {name: after[name][field] for name in after} == {name: before[name][field] for name in before}
+        assert after["default"]["result"]["sha256"] == at_focus["result"]["sha256"]
+        assert (row["link"], row["error"]) == (after["default"]["result"]["url"], "")
 
 
 def rewrite_line(library, *dropped, **fields):
@@ -127,8 +155,8 @@ def test_import_keeps_the_original_if_a_hiding_rendition_cannot_be_made(library,
     first = {"first_rendition": "card", "first_processing": steps} if is_first else {}
     rewrite_line(library, renditions={"card": steps}, hides={"card": ["area"]}, **first)
 
-    for status in ("1 imported", "1 there already"):
-        assert status in library.run("import", "--rendition", "web=resize:30")
+    for status in ("1 failed", "1 failed") if is_first else ("1 imported", "1 there already"):
+        assert status in library.restore("--rendition", "web=resize:30", code=1 if is_first else 0)
 
         row = import_report(library)["hidden"]
         [image] = library.client.images(tags=[library.tag])
@@ -151,7 +179,7 @@ def test_import_hides_by_path_what_the_exported_image_did(library, history):
     if history == "earlier release":
         rewrite_line(library, "hides", "first_rendition", "first_processing")
 
-    library.run("import")
+    library.restore()
 
     row = import_report(library)["hidden"]
     image = library.client.get(row["id"])
@@ -189,7 +217,7 @@ def test_an_image_whose_first_name_has_moved_keeps_its_key_and_all_its_areas(
     assert "Delete the image" not in library.run("import")
     library.empty()
 
-    library.run("import")
+    library.restore()
 
     image = library.client.get(import_report(library)["hidden"]["id"])
     assert (image["key"], image["processing"]) == ("hidden", imported)
@@ -202,7 +230,7 @@ def test_an_exported_area_outside_the_picture_costs_no_key(library):
     steps = "redact:20x20+0+0|redact:20x20+9000+9000"
     rewrite_line(library, "hides", "first_rendition", "first_processing", renditions={"default": steps})
 
-    library.run("import")
+    library.restore()
 
     row = import_report(library)["hidden"]
     image = library.client.get(row["id"])

@@ -177,6 +177,11 @@ def _line_of(image: Image, rendition: str | None) -> Line:
     hiding_steps = image.get("hiding_renditions", {})
     steps = {name: hiding_steps.get(name, details["processing"]) for name, details in image["renditions"].items()}
     fields: dict[str, object] = {**image, "path": "", "renditions": steps, "rendition": rendition}
+    fields["focus_processings"] = {
+        name: details["focus_processing"]
+        for name, details in image["renditions"].items()
+        if details.get("focus_processing")
+    }
     if "hides" in image:  # A service of an earlier release doesn't say it, so `Line` works it out.
         first = image["rendition"]
         fields["hides"] = {name: details["hides"] for name, details in image["renditions"].items()}

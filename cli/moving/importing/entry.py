@@ -76,7 +76,7 @@ class SilentHost(DownloadFailed):
 
 
 class Removed(Exception):
-    """This file was trashed or taken down, so it is skipped.
+    """This file was trashed, taken down or otherwise closed to strangers, so it is skipped.
 
     The text says how to get it back.
     """

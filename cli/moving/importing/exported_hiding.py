@@ -20,11 +20,13 @@ class ExportedHiding:
     Attributes:
         first: The first rendition, if it hid something. The upload must ask for it, or the image's path would show all.
         further: The other renditions that hid an area or faces.
+        following: For those that followed the focus, their steps with `fill:focus` in place of its point.
         obstacle: Why no upload can hide what the first rendition did, if that is so.
     """
 
     first: dict[str, str] = field(default_factory=dict)
     further: dict[str, str] = field(default_factory=dict)
+    following: dict[str, str] = field(default_factory=dict)
     obstacle: str = ""
 
     @classmethod
@@ -57,13 +59,28 @@ class ExportedHiding:
     def hides(self) -> bool:
         return bool(self.first or self.further or self.obstacle)
 
+    @property
+    def upload_renditions(self) -> dict[str, str]:
+        """The renditions that the upload asks for."""
+        return {name: self.following.get(name, steps) for name, steps in self.first.items()}
+
+    def with_followers(self, renditions: Mapping[str, str], focus_processings: Mapping[str, str]) -> Self:
+        """Notes which renditions followed the focus. One that has got another's steps too stays at its point."""
+        needed = self.first | self.further
+        following = {
+            name: steps
+            for name, steps in focus_processings.items()
+            if name in needed and needed[name] == renditions.get(name)
+        }
+        return replace(self, following=following)
+
     def fitted(self, kind: Format, size: Size) -> Self:
         """Leaves out the areas that lie outside this picture. They have hidden nothing, and an upload refuses them."""
 
         def fit(renditions: dict[str, str]) -> dict[str, str]:
             return {name: fitted_steps(steps, kind, size) for name, steps in renditions.items()}
 
-        return replace(self, first=fit(self.first), further=fit(self.further))
+        return replace(self, first=fit(self.first), further=fit(self.further), following=fit(self.following))
 
 
 def _joined(processings: Sequence[str]) -> str | None:

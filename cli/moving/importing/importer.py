@@ -69,7 +69,7 @@ class Importer:
         self._upload_slots = asyncio.Semaphore(UPLOADS_AT_ONCE)
         self._stored_images = StoredImages(client, options.key_prefix, options.link, options.tags)
 
-        trash = Trash(client, owner)
+        trash = Trash(client, owner, is_ignored=options.include_closed)
         uploader = Uploader(client, owner, options, self._stored_images, trash)
         storer = FileStorer(client, source, options, scratch, fingerprints, trash, uploader)
         self._known_files = KnownFiles(client, owner, source, options, fingerprints, storer)
@@ -152,6 +152,8 @@ class Importer:
                 image = await self._with_hiding_restored(entry, image)
             link = await make_link(self._client, image, self._options.link, link_choice, old_with_link)
         except NoLink as reason:
+            if not image["key"] and not entry.is_keyless:
+                raise BadFile(str(reason)) from None
             return FileOutcome(status, candidate.key, image["id"], error=f"no link: {reason}", warning=warning)
         return FileOutcome(status, candidate.key, image["id"], link, warning=warning)
 
@@ -175,7 +177,13 @@ class Importer:
         """Returns the image with the export's hiding renditions. Raises NoLink if it hides less than it did."""
         if problems := await restore_hiding(self._client, entry, image):
             raise NoLink(" ".join(problems))
-        return await self._client.get(image["id"])
+        image = await self._client.get(image["id"])
+        # The focus is set after the upload, so a first rendition that follows it may still be moving there.
+        first = image["rendition"]
+        if first in entry.hiding.following and image["renditions"][first]["remaking"]:
+            await self._client.remake(image["id"], first, max_seconds=WAIT_SECONDS)
+            return await self._client.get(image["id"])
+        return image
 
 
 def _warning_for(status: SuccessStatus, entry: Entry, old: Image | None, label_message: str) -> str:

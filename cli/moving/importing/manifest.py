@@ -43,6 +43,7 @@ class Line(BaseModel):
         embedded: What the original says about itself. An import doesn't send that, because the file is read again.
         renditions: The steps of the image's renditions, by name.
         hides: What each of them hides, in the API's words.
+        focus_processings: For those that follow the focus, their steps with `fill:focus`.
         first_rendition: The name of the first, or None if the upload asked for none.
         first_processing: The steps of the upload's own picture. They differ from those of the first name if a PUT has
             pointed that name at another rendition.
@@ -63,6 +64,7 @@ class Line(BaseModel):
     public_until: AwareDatetime | None = None
     renditions: dict[str, str] = {}
     hides: dict[str, list[str]] = {}
+    focus_processings: dict[str, str] = {}
     first_rendition: str | None = None
     first_processing: str = ""
     content_type: str = ""
@@ -85,7 +87,8 @@ class Line(BaseModel):
         """What an import of this file has to hide again. An exported rendition has that in its pixels."""
         if self.rendition:
             return ExportedHiding()
-        return ExportedHiding.of(self.first_rendition, self.first_processing, self.renditions, self.hides)
+        hiding = ExportedHiding.of(self.first_rendition, self.first_processing, self.renditions, self.hides)
+        return hiding.with_followers(self.renditions, self.focus_processings)
 
     @property
     def labels(self) -> tuple[object, ...]:

@@ -15,6 +15,8 @@ class ImportOptions:
         link: The steps of the links in the report.
         verify: Fetch and compare the files that are there already, and restore lost originals.
         replace: Fetch and compare the files that are there already, and replace the images whose file differs.
+        uncover: A replacement may hide less than the old image.
+        include_closed: Also upload the files that were trashed or otherwise closed to strangers.
         opt_ins: The options that are on, for formats that need one, such as PDF.
     """
 
@@ -24,4 +26,6 @@ class ImportOptions:
     key_prefix: str
     verify: bool
     replace: bool = False
+    uncover: bool = False
+    include_closed: bool = False
     opt_ins: frozenset[str] = field(default_factory=opt_ins_of)

@@ -14,7 +14,7 @@ async def restore_hiding(client: AsyncClient, entry: Entry, image: Image) -> lis
     hiding = _fitted(entry.hiding, image)
     problems = [await _problem_of_first(client, hiding, image)]
     for name, steps in hiding.further.items():
-        problems.append(await _restore_rendition(client, image, name, steps))
+        problems.append(await _restore_rendition(client, image, name, steps, hiding.following.get(name)))
     if not image["key"] and not entry.is_keyless:
         problems.append("It is stored without its key, because its path would show everything.")
     return [problem for problem in problems if problem]
@@ -34,7 +34,10 @@ async def _problem_of_first(client: AsyncClient, hiding: ExportedHiding, image: 
     for name, steps in hiding.first.items():
         if steps in (image["processing"], *stored.first.values()):
             continue
-        if problem := await _restore_rendition(client, image, name, steps):
+        focus_steps = hiding.following.get(name)
+        if name == image["rendition"] and _follows(image, name, focus_steps):
+            continue
+        if problem := await _restore_rendition(client, image, name, steps, focus_steps):
             return problem
         return (
             f"Its rendition {name} isn't its first here, so a URL by path may show what {steps} hides. "
@@ -43,14 +46,29 @@ async def _problem_of_first(client: AsyncClient, hiding: ExportedHiding, image: 
     return hiding.obstacle
 
 
-async def _restore_rendition(client: AsyncClient, image: Image, name: str, steps: str) -> str:
-    """Makes a rendition unless the image has one of that name. Returns what is wrong, or an empty text."""
+def _follows(image: Image, name: str, focus_steps: str | None) -> bool:
+    """Whether the image's rendition follows the focus with these steps, wherever the focus is now."""
+    stored = image["renditions"].get(name)
+    stored_steps = stored["focus_processing"] if stored else None
+    return stored_steps is not None and focus_steps in (
+        stored_steps,
+        fitted_steps(stored_steps, *_kind_and_size(image)),
+    )
+
+
+async def _restore_rendition(client: AsyncClient, image: Image, name: str, steps: str, focus_steps: str | None) -> str:
+    """Makes a rendition unless the image has one of that name. Returns what is wrong, or an empty text.
+
+    `focus_steps`: its steps with `fill:focus`, if it followed the focus.
+    """
+    if _follows(image, name, focus_steps):
+        return ""
     stored = image["renditions"].get(name)
     if stored and steps not in (stored["processing"], fitted_steps(stored["processing"], *_kind_and_size(image))):
         return f"Its rendition {name} has other steps here, and may show what the exported one hid with {steps}."
     try:
         if not stored:
-            await client.add_rendition(image["id"], name, steps, WAIT_SECONDS)
+            await client.add_rendition(image["id"], name, focus_steps or steps, WAIT_SECONDS)
     except Refused as error:
         # The steps may name a plugin or a watermark that only the old service had.
         if error.status != HTTPStatus.UNPROCESSABLE_ENTITY:

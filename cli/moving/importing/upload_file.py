@@ -100,8 +100,8 @@ class Uploader:
         try:
             header = await asyncio.to_thread(inspect, file, Limits(takes_large_jpegs=True, takes_large_animations=True))
         except UnsupportedMedia, TooLarge:
-            return entry.hiding.first  # only the service can measure a PDF or a video
-        return entry.hiding.fitted(header.kind, header.upright_size).first
+            return entry.hiding.upload_renditions  # only the service can measure a PDF or a video
+        return entry.hiding.fitted(header.kind, header.upright_size).upload_renditions
 
     async def _upload(
         self,
@@ -113,7 +113,7 @@ class Uploader:
         *,
         replace: bool = False,
     ) -> Image:
-        """Uploads an entry's file. Raises Removed if the service keeps the file out.
+        """Uploads an entry's file. Raises Removed if the service keeps the file out, and BadFile if it uncovers.
 
         With `replace`, no tags or metadata are sent. The service then copies the old image's to the replacement, at the
         moment when the replacement takes over the key.
@@ -128,7 +128,8 @@ class Uploader:
                 priority="low" if renditions or replace else None,
                 key=image_key,
                 replace=replace,
-                respect_trash=image_key is not None,
+                uncover=self._options.uncover,
+                respect_trash=not self._options.include_closed,
                 public_from=window.public_from,
                 public_until=window.public_until,
                 tags=None if replace else checked_tags([*self._options.tags, *entry.tags]),
@@ -137,7 +138,12 @@ class Uploader:
         except Refused as error:
             if error.slug == "trashed-file":
                 raise Removed(
-                    "This file was trashed. To get it back, restore its image, or upload it yourself."
+                    "This file was trashed or closed to strangers. Restore its image, or add --include-closed."
+                ) from None
+            if error.slug == "would-uncover":
+                raise BadFile(
+                    "The stored picture hides an area or faces that this file would show. "
+                    "Hide the same with --processing, or show them with --replace --uncover."
                 ) from None
             if error.slug == "hidden-file":
                 raise Removed(error.detail) from None

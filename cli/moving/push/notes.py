@@ -72,6 +72,13 @@ class SavedResult(NamedTuple):
     link: str | None = None
 
 
+class EarlierImage(NamedTuple):
+    """The image of an earlier run's result, and that result's version."""
+
+    id: str
+    version: str
+
+
 class Owner(NamedTuple):
     """The source and the rendition's name that a target belongs to."""
 
@@ -160,6 +167,13 @@ class Notes:
             if path.exists():
                 return SavedResult(path, image_id, link)
         return None
+
+    def earlier_images(self, source: Path, fingerprint: str) -> dict[str, EarlierImage]:
+        """Returns the newest image that an earlier run has made of this unchanged source, by the rendition's name."""
+        query = """SELECT name, max(image_id), version FROM results JOIN links USING (target, version)
+            WHERE source = ? AND version >= ? AND version < ? GROUP BY name"""
+        rows = self._database.execute(query, (_encode_path(source), fingerprint, fingerprint + _LAST_CHARACTER))
+        return {name: EarlierImage(image_id, version) for name, image_id, version in rows}
 
     def note_link(self, result: SavedResult, version: str) -> None:
         self._database.execute(

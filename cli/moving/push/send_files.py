@@ -16,6 +16,7 @@ from typing import cast
 from uuid import uuid4
 
 from cli.messages import RequestFailed, WrongUsage
+from cli.moving.push.earlier_images import ADVICE, Closed, check_keeps_hidden, existing_images, window_to_keep
 from cli.moving.push.find_files import FoundFile, find, format_of, missing_option_message, should_send
 from cli.moving.push.notes import Notes, Owner, SavedResult, open_notes
 from cli.moving.push.report import PushReport
@@ -24,6 +25,7 @@ from cli.running import finishes
 from common.domain.images.image import DEFAULT_NAME
 from common.domain.images.label_checks import folded
 from common.domain.images.rendition import FailureCode
+from common.domain.images.window import ALWAYS, Window
 from common.domain.processings.processing import DEFAULT
 from common.errors import StalledBody, Unreadable
 from common.formats import Format, opt_ins_of
@@ -59,6 +61,7 @@ class PushOptions:
         out: The folder of the results.
         renditions: The steps to apply to each picture, by the rendition's name.
         again: Also make the results that exist already.
+        include_closed: Also send the files that were trashed or otherwise closed to strangers.
         opt_ins: The options that are on, for the formats that need one.
         default_steps: The service's DEFAULT_PROCESSING, if the user has named no steps.
         stored_ids: The ids of images that the service has already, by file. They are remade without an upload.
@@ -68,6 +71,7 @@ class PushOptions:
     out: Path
     renditions: Mapping[str, str]
     again: bool = False
+    include_closed: bool = False
     tags: Sequence[str] = ()
     exclude: Sequence[str] = ()
     opt_ins: frozenset[str] = field(default_factory=opt_ins_of)
@@ -151,14 +155,14 @@ class _PushRun:
             await self._push(source, previous_done)
         except OSError as error:
             self._report.note_failed(source.path, error.strerror or str(error))
+        except Closed as reason:
+            self._notes.forget_upload(source.path)
+            self._report.note_skipped(source.path, str(reason))
         except (Refused, ProcessingFailed) as error:
             if _concerns_all_pictures(error):
                 raise
             if _needs_new_upload(error):
                 self._notes.forget_upload(source.path)
-            if isinstance(error, Refused) and error.slug == "hidden-file":
-                self._report.note_skipped(source.path, error.detail)
-                return
             code = str(error.status) if isinstance(error, Refused) else error.code
             self._report.note_failed(source.path, error.detail, code)
         except NotFinished as error:
@@ -296,12 +300,45 @@ class _PushRun:
         renditions = (
             None if self._options.default_steps else {name: self._options.renditions[name] for name in versions}
         )
-        async with self._upload_slots:
-            image = await self._client.upload(
-                source.path, renditions=renditions, idempotency_key=upload.key, tags=self._options.tags
-            )
+        window = await self._window_for(source, versions)
+        image = await self._send(source, renditions, window, upload.key)
         self._notes.note_image(source.path, image["id"])
         return await self._client.wait(image["id"], WAIT_SECONDS)
+
+    async def _window_for(self, source: FoundFile, versions: Mapping[str, str]) -> Window:
+        """Returns the window of a file's new image. Raises Closed."""
+        if self._options.include_closed:
+            return ALWAYS
+        earlier = self._notes.earlier_images(source.path, _fingerprint(source))
+        images = await existing_images(self._client, {each.id for each in earlier.values()})
+        for name, (image_id, version) in earlier.items():
+            # Other steps are the user's own choice, as when they correct an area.
+            if image_id in images and version == versions.get(name):
+                steps = self._options.default_steps or self._options.renditions[name]
+                await check_keeps_hidden(self._client, images[image_id], name, steps)
+        return window_to_keep(images.values())
+
+    async def _send(
+        self, source: FoundFile, renditions: Mapping[str, str] | None, window: Window, idempotency_key: str
+    ) -> Image:
+        """Sends the file. Raises Closed if the service keeps it out."""
+        try:
+            async with self._upload_slots:
+                return await self._client.upload(
+                    source.path,
+                    renditions=renditions,
+                    idempotency_key=idempotency_key,
+                    tags=self._options.tags,
+                    public_from=window.public_from,
+                    public_until=window.public_until,
+                    respect_trash=not self._options.include_closed,
+                )
+        except Refused as error:
+            if error.slug == "trashed-file":
+                raise Closed(f"This file was trashed. {ADVICE}") from None
+            if error.slug == "hidden-file":
+                raise Closed(error.detail) from None
+            raise
 
     async def _resume(self, image_id: str) -> Image:
         """Waits for the image of an earlier run, and has the service try it again if it has failed."""

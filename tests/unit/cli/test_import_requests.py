@@ -4,6 +4,7 @@ import hashlib
 import json
 from collections import Counter
 from unittest.mock import Mock
+from uuid import UUID
 
 import pytest
 
@@ -23,7 +24,7 @@ FILES = 120
 def run(world, tmp_path):
     """Imports a source, and returns the outcomes and the number of requests."""
 
-    async def imported(source, link="resize:10", replace=False):
+    async def imported(source, link="resize:10", **choices):
         requests = []
 
         async def count(request):
@@ -32,7 +33,7 @@ def run(world, tmp_path):
         world.http.event_hooks = {"request": [count]}
         client = AsyncClient("http://gateway", lambda: "alice-token", http=world.http)
         report = Mock()
-        options = ImportOptions({}, link, (), "", verify=False, replace=replace)
+        options = ImportOptions({}, link, (), "", verify=False, **choices)
         await Importer(client, None, source, options, tmp_path, Fingerprints(None)).run(report)
         return [call.args[0] for call in report.note.call_args_list], len(requests)
 
@@ -140,6 +141,38 @@ async def test_a_picture_that_was_removed_is_skipped(client, run, export, key, f
     assert [image async for image in client.images()] == []
 
 
+@pytest.mark.parametrize("key", ["k", None])
+async def test_a_picture_that_was_moved_and_trashed_comes_back_only_if_asked(client, run, export, key):
+    async with export([{"key": key}]) as source:
+        [first], _ = await run(source)
+        await client.move(first.image_id, "elsewhere")
+        await client.trash(first.image_id)
+
+        [again], _ = await run(source)
+        [included], _ = await run(source, include_closed=True)
+
+    assert (again.status, "--include-closed" in again.error) == ("skipped", True)
+    assert [image["id"] async for image in client.images()] == [included.image_id]
+
+
+async def test_a_replacement_uncovers_only_if_asked(world, client, run, export, monkeypatch):
+    old_id = str(await world.completed(key="k", processing="redact:10x10+0+0"))
+
+    async def completed(self, image_id, _seconds):
+        await world.complete(UUID(image_id))
+        return await self.get(image_id)
+
+    monkeypatch.setattr(AsyncClient, "wait", completed)
+    async with export([{"key": "k", "content": "a new caption"}]) as source:
+        [refused], _ = await run(source, replace=True)
+        kept = [image["id"] async for image in client.images()]
+        [replaced], _ = await run(source, replace=True, uncover=True)
+
+    assert (refused.status, refused.image_id, refused.link, kept) == ("failed", old_id, "", [old_id])
+    assert "--uncover" in refused.error
+    assert (replaced.status, (await client.get(replaced.image_id))["key"]) == ("replaced", "k")
+
+
 @pytest.mark.parametrize("replace", [False, True])
 async def test_a_changed_file_is_imported_and_the_trashed_one_still_skipped(client, run, export, replace):
     async with export([{"key": "k"}]) as source:
@@ -172,8 +205,9 @@ async def test_a_picture_that_is_stored_without_its_key_keeps_its_window(client,
     hiding = {"first_rendition": "default", "renditions": {"default": "flip"}, "hides": {"default": ["area"]}}
     window = {"public_from": "2090-01-01T00:00:00Z", "public_until": "2091-01-01T00:00:00Z"}
     async with export([{"key": "k"} | hiding | window]) as source:
-        await run(source)
+        [outcome], _ = await run(source)
 
     [image] = [each async for each in client.images()]
+    assert (outcome.status, outcome.image_id, outcome.link) == ("failed", image["id"], "")
     assert image["key"] is None
     assert (image["public_from"], image["public_until"]) == (window["public_from"], window["public_until"])

@@ -11,7 +11,8 @@ from cli.moving.push.report import PushReport
 from cli.moving.push.send_files import PushOptions, push
 from common.domain.processings.processing import DEFAULT
 
-IMAGE = {"id": "one", "renditions": {"default": {"result": {"content_type": "image/jpeg", "url": "link"}}}}
+RENDITION = {"result": {"content_type": "image/jpeg", "url": "link"}, "hides": []}
+IMAGE = {"id": "one", "renditions": {"default": RENDITION}, "public_from": None, "public_until": None}
 
 
 def _save(_image_id, path, _name):
@@ -22,6 +23,7 @@ def _save(_image_id, path, _name):
 async def sent(folder, default, steps=""):
     """Pushes one picture, and returns the `renditions` of each upload."""
     client = AsyncMock(**{"upload.return_value": IMAGE, "wait.return_value": IMAGE, "save.side_effect": _save})
+    client.get.return_value = IMAGE
     client.default_processing.return_value = default
     options = await with_default(client, PushOptions([folder / "cat.jpg"], folder / "out", {"default": steps}))
     await push(client, options, PushReport(), asyncio.Event())
