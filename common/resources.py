@@ -16,6 +16,7 @@ from common.domain.images.image import Image, Priority, Retention, Upload
 from common.domain.images.key_state import key_fields
 from common.domain.images.rendition import Delay, FailureCode, ImageStatus, Rendition
 from common.domain.steps import Hidden
+from common.domain.visibility.bound_by_names import borrowed_placeholder
 from common.domain.visibility.hiding import image_hides, in_order, rendition_hides
 from common.domain.visibility.uncovering import hiding_renditions
 
@@ -101,7 +102,9 @@ class Placeholder(BaseModel):
 
     After `processing=none`, it describes the first picture that is made. If that was cropped, turned or recoloured, \
 it changes
-    once more, with the first picture that is only resized."""
+    once more, with the first picture that is only resized. While its renditions hide an area or faces, it \
+describes one that
+    hides them all, or is null."""
 
     color: str
     thumbhash: str
@@ -210,8 +213,8 @@ the first
             resource.result.add(addresses_of(image.first), resource.links.content)
             if image.result.color and image.result.thumbhash:
                 resource.placeholder = Placeholder(color=image.result.color, thumbhash=image.result.thumbhash)
-        elif image.kept_placeholder:
-            resource.placeholder = Placeholder(color=image.kept_placeholder[0], thumbhash=image.kept_placeholder[1])
+        elif borrowed := borrowed_placeholder(image):
+            resource.placeholder = Placeholder(color=borrowed[0], thumbhash=borrowed[1])
         return resource
 
     @property

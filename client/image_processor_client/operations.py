@@ -372,15 +372,18 @@ class Operations(Uploads, EventFeed, Subscriptions, Accounts):
         await self._service.request("PUT", path, json=request_fields(remake=True, processing=processing))
         return await self._poll_until_completed(path, max_seconds, _remake_status_of)
 
-    async def delete_rendition(self, image_id: str, name: str) -> None:
+    async def delete_rendition(self, image_id: str, name: str, *, force: bool = False) -> None:
         """Deletes any rendition but the upload's first.
 
         Does nothing if there is no such rendition. Links to the deleted picture keep working.
 
         Raises Refused (`rendition-of-upload`) for the first rendition. Any other rendition that the upload asked for
         can be deleted once it is completed.
+
+        If the image has no first rendition, this one may be all that hides an area or faces at its path. Deleting it
+        then raises Refused (`validation`), unless you give `force=True`.
         """
-        await self._service.delete(_image_path(image_id, "renditions", name))
+        await self._service.delete(_image_path(image_id, "renditions", name), {"force": "true"} if force else None)
 
     async def preview(self, image_id: str | Mapping[str, Any], processing: str) -> bytes:
         """Returns the picture that `link` would show.

@@ -110,10 +110,10 @@ class Service:
         response = await self.request(method, path, **options)
         return response.json()
 
-    async def delete(self, path: str) -> None:
+    async def delete(self, path: str, parameters: dict[str, Any] | None = None) -> None:
         """Deletes a resource, and ignores a 404: an attempt whose response was lost may have deleted it already."""
         try:
-            await self.request("DELETE", path)
+            await self.request("DELETE", path, params=parameters)
         except Refused as error:
             if error.slug != "not-found":
                 raise

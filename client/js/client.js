@@ -188,8 +188,9 @@ export class Client {
     return untilFinal((headers) => this.read(path, { headers: { ...headers, Accept: "application/json" }, signal }), { seconds, signal })
   }
 
-  async deleteRendition(image, name) {
-    await this.request(`${pathOf(image)}/renditions/${encodeURIComponent(name)}`, { method: "DELETE" })
+  async deleteRendition(image, name, { force = false } = {}) {
+    const query = force ? { force } : {}
+    await this.request(`${pathOf(image)}/renditions/${encodeURIComponent(name)}`, { method: "DELETE", query })
   }
 
   async preview(image, processing, { signal } = {}) {

@@ -339,7 +339,7 @@ export class Client {
    */
   remake(image: Id, name: string, processing?: string | null, options?: { seconds?: number; signal?: AbortSignal }): Promise<Rendition>
   /** Its links keep working. Throws Refused (`rendition-of-upload`) for the upload's first rendition. */
-  deleteRendition(image: Id, name: string): Promise<void>
+  deleteRendition(image: Id, name: string, options?: { force?: boolean }): Promise<void>
   /** Returns the picture that a link would show. It isn't kept, so it costs no rendition and no quota. */
   preview(image: Focused, processing: string, options?: { signal?: AbortSignal }): Promise<Blob>
   /** Lists the steps that the service knows, with those of plugins. */

@@ -1,17 +1,21 @@
 """The port to the renditions that are added to an image after its upload."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from common.domain.images.image import Original
+from common.domain.images.image_edit import ImageEdit
 from common.domain.images.rendition import Rendition
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Standing
 
 # How long the objects of an evicted rendition stay, for downloads in progress.
 DELETION_GRACE = timedelta(seconds=10)
+
+# Points a name at the rendition, in the transaction that has stored or found it.
+GiveName = Callable[[ImageEdit, Rendition], None]
 
 
 class LinkedRendition(NamedTuple):
@@ -32,11 +36,11 @@ class RenditionStore(Protocol):
         max_renditions: int,
         max_stored_bytes: int | None = None,
         *,
-        focus_steps: str | None = None,
+        give: GiveName | None = None,
     ) -> Job | None:
-        """Stores a further rendition of an upload, and gives it the name, if any, through `give_name`.
+        """Stores a further rendition of an upload, and gives it the name, if any, through `give` or else `give_name`.
 
-        Returns its job. With `focus_steps`, which are its steps with `fill:focus`, the name follows the focus.
+        Returns its job, or the one that the name has if `give` has chosen another. If `give` raises, nothing changes.
 
         If the upload has a rendition with the same processing already, this returns that one. If it is asked for by
         name and `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone,

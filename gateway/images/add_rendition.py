@@ -9,10 +9,11 @@ from uuid import UUID
 
 from common.domain.ids import uuid7
 from common.domain.images.focus_followers import as_follower, steps_for
-from common.domain.images.image import Original, Priority, Upload
+from common.domain.images.image import Image, Original, Priority, Upload
+from common.domain.images.naming import Naming, NamingRule, move_name
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.images.room import RoomRequest, make_room, pictures_to_free
-from common.domain.jobs.job import Job, new_job
+from common.domain.jobs.job import Job, JobState, new_job
 from common.domain.processings.cost import MarkSizes, check_cost, result_bytes
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
 from common.domain.processings.largest_still import largest_still
@@ -24,10 +25,12 @@ from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, TooMan
 from common.formats import Format, Limits, Size
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS
-from common.usecases.announce import announce, announce_images
+from common.ports.rendition_store import GiveName
+from common.usecases.announce import announce, announce_images, notify
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.free_results import has_whole_marks
 from common.usecases.publish_job import FIRST_DISPATCH, publish
+from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
 from gateway.images.copy_files import keep_original
 
@@ -177,14 +180,46 @@ def follower_steps(upload: Upload, steps: Processing, policy: RenditionPolicy) -
 
 
 async def add_named_rendition(
-    ports: Ports, upload: Upload, name: str, steps: Processing, priority: Priority, policy: RenditionPolicy
+    ports: Ports,
+    upload: Upload,
+    name: str,
+    steps: Processing,
+    priority: Priority,
+    policy: RenditionPolicy,
+    rule: NamingRule = move_name,
+    check: Callable[[Image], None] = lambda _: None,
 ) -> Rendition:
-    """Does what `add_rendition` does, after making a source's copy durable."""
+    """Does what `add_rendition` does, after making a source's copy durable.
+
+    `rule` and `check` are explained in common/domain/images/naming.py. This also raises what they do.
+    """
     if upload.is_trashed:
         raise ImageTrashed
     requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
     await keep_original(ports, upload)
-    return await add_rendition(ports, requested, name, policy, focus_steps=follower_steps(upload, steps, policy))
+    naming = Naming(
+        name=name,
+        priority=priority,
+        max_renditions=policy.max_renditions,
+        focus_steps=follower_steps(upload, steps, policy),
+        check=check,
+    )
+    return await add_rendition(ports, requested, name, policy, give=partial(rule, naming))
+
+
+async def publish_content(ports: Ports, named: Rendition, name: str, policy: RenditionPolicy) -> Rendition | None:
+    """Sends the message of the first rendition's job, if `add_named_rendition` has queued that for the name.
+
+    Returns the first rendition while it is being remade to follow the name.
+    """
+    job = await ports.images.job(named.image_id)
+    if job is None:
+        return None
+    first = job.rendition
+    is_following = first.awaits_new_steps and first.is_remaking(name)
+    if job.state is JobState.OFFERED and (is_following or named.is_first):
+        await publish(ports, job, policy.stale_after)
+    return first if is_following else None
 
 
 async def add_rendition(
@@ -194,11 +229,11 @@ async def add_rendition(
     policy: RenditionPolicy,
     slot: AbstractAsyncContextManager[None] | None = None,
     *,
-    focus_steps: str | None = None,
+    give: GiveName | None = None,
 ) -> Rendition:
     """Makes a further rendition of a stored upload, and returns it.
 
-    `name`: from now on, it means this rendition. With `focus_steps`, it follows the focus.
+    `name`: from now on, it means this rendition. `give` moves it, as for `RenditionStore.add_rendition`.
 
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has
     failed, and is asked for by name, it is tried again.
@@ -215,7 +250,7 @@ async def add_rendition(
             if before is None or before.result is None:
                 await check_with_marks(ports, requested.original, parse(processing), policy)
             await keep_marks(ports, requested.owner, [parse(processing)])
-        job = await _store_job(ports, requested, name, policy, focus_steps)
+        job = await _store_job(ports, requested, name, policy, give)
     if job is None:
         raise ImageNotFound
     is_retried = (
@@ -228,13 +263,21 @@ async def add_rendition(
     if job.id == requested.id or is_retried or (is_taken_over and not job.rendition.attempts):
         await publish(ports, job, policy.stale_after)
     if name is not None:
-        # The job doesn't know the new name, so the image has to be read again.
-        await announce(ports, replace(job, upload=None))
+        await _announce_name(ports, job)
     return job.rendition
 
 
+async def _announce_name(ports: Ports, job: Job) -> None:
+    # The job doesn't know the new name, so the image has to be read again.
+    image = await announce(ports, replace(job, upload=None))
+    if not job.has_outcome:  # gateways remember what a path must hide, and the name may have changed that
+        await notify(ports, job.image_id)
+    if image and has_waiting_remake(image):
+        await resume_remakes(ports, image.id)
+
+
 async def _store_job(
-    ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy, focus_steps: str | None
+    ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy, give: GiveName | None
 ) -> Job | None:
     """Does what `RenditionStore.add_rendition` does, and makes room if the image is full."""
     quota = await ports.quotas.quota_of(requested.owner, policy.max_stored_bytes)
@@ -243,7 +286,7 @@ async def _store_job(
     while True:
         with suppress(TooManyRenditions):
             return await ports.renditions.add_rendition(
-                requested, name, FIRST_DISPATCH, policy.max_renditions, quota, focus_steps=focus_steps
+                requested, name, FIRST_DISPATCH, policy.max_renditions, quota, give=give
             )
         request = request or await _room_request(ports, requested, name, policy)
         edit = await ports.remakes.edit(requested.image_id, partial(make_room, request=request), quota=quota)

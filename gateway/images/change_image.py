@@ -6,7 +6,7 @@ from dataclasses import replace
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
-from common.domain.images.focus_followers import Room
+from common.domain.images.focus_followers import Room, marks_of_followers
 from common.domain.images.image import Image
 from common.domain.jobs.job import Lane
 from common.errors import ImageNotFound, PreconditionFailed
@@ -18,6 +18,7 @@ from common.usecases.publish_job import publish
 from common.usecases.record_action import record_image_action, record_replacement
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import WorkerCall, read_on_worker
+from gateway.images.check_watermarks import closed_marks
 from gateway.images.copy_files import keep_original, needs_decode_check
 from gateway.paid_ports import paid_ports
 
@@ -41,12 +42,19 @@ async def change_image(
     do.
     """
     if crops and "focus" in change.labels:
-        quota = await paid_ports(ports, limits, principal.payer).quotas.quota_of(found.owner, crops.max_stored_bytes)
-        change = replace(change, room=Room(crops.max_renditions, quota))
+        change = await _with_rules_for_crops(paid_ports(ports, limits, principal.payer), found, change, crops)
     changed = await _change(ports, limits, principal, found, change)
     if crops:
         await asyncio.gather(*(publish(ports, job, crops.stale_after) for job in changed.queued))
     return changed.image
+
+
+async def _with_rules_for_crops(ports: Ports, found: Image, change: Change, crops: RenditionPolicy) -> Change:
+    quota = await ports.quotas.quota_of(found.owner, crops.max_stored_bytes)
+    # A cached image may lack its followers.
+    upload = await ports.images.upload(found.id) or found
+    closed = await closed_marks(ports, upload.owner, marks_of_followers(upload))
+    return replace(change, room=Room(crops.max_renditions, quota), closed_marks=closed)
 
 
 async def _change(ports: Ports, limits: WorkLimits, principal: Principal, found: Image, change: Change) -> ChangedImage:

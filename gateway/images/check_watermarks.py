@@ -5,7 +5,8 @@ from uuid import UUID
 
 from common.domain.images.image import Upload
 from common.domain.processings.cost import MarkSizes
-from common.domain.processings.processing import Processing
+from common.domain.processings.processing import Processing, parse
+from common.domain.steps import Watermark
 from common.domain.visibility.viewers import LINK_HOLDER, Viewed, view_of
 from common.errors import FileLost, ImageNotFound, InvalidProcessing
 from common.formats import Format
@@ -49,6 +50,17 @@ def _advice(mark: Viewed) -> str:
     if mark.standing.is_refused:
         return "has a file that was taken down or closed. Publish that file again"
     return "isn't public now. Change its window"
+
+
+async def closed_marks(ports: Ports, owner: str, mark_ids: Iterable[UUID]) -> frozenset[UUID]:
+    """Returns those of the owner's watermarks that `check_marks` would refuse now."""
+    closed = set()
+    for mark_id in mark_ids:
+        try:
+            await check_marks(ports, owner, [parse(f"{Watermark.name}:{mark_id}")])
+        except InvalidProcessing:
+            closed.add(mark_id)
+    return frozenset(closed)
 
 
 def sizes_of(marks: Iterable[Upload]) -> MarkSizes:

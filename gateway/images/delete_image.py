@@ -77,7 +77,9 @@ async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUI
     await finish_deletion(ports, deleted.deletions)
 
 
-async def delete_rendition(ports: Ports, image_id: UUID, name: str, policy: RenditionPolicy) -> None:
+async def delete_rendition(
+    ports: Ports, image_id: UUID, name: str, policy: RenditionPolicy, *, force: bool = False
+) -> None:
     """Deletes a rendition's name, and its picture if nothing else needs that.
 
     A worker removes the object a few seconds later.
@@ -86,6 +88,7 @@ async def delete_rendition(ports: Ports, image_id: UUID, name: str, policy: Rend
     The owner wants this very picture gone. So it stays only if a lost original, a lost watermark or today's limits
     would break its links.
     Raises ImageNotFound, also if no rendition has the name, RenditionOfUpload, ResultNotReady and Unavailable.
+    Without `force`, it raises InvalidParameter if the image's path would then hide less.
     """
     if (image := await ports.images.get(image_id)) is None:
         raise ImageNotFound
@@ -97,7 +100,9 @@ async def delete_rendition(ports: Ports, image_id: UUID, name: str, policy: Rend
             await check_marks(ports, image.owner, [parse(old.processing)])
             if await matches_checksum(ports, image):
                 freeable = old.processing
-    if (edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, freeable))) is None:
+    if (
+        edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, freeable, force=force))
+    ) is None:
         raise NoSuchRendition
     await announce_images(ports, [edit.image])
     if has_waiting_remake(edit.image):

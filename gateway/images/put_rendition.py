@@ -3,19 +3,20 @@
 That leaves the image's content alone, unless the first name now hides something that the content shows.
 """
 
+from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from common.domain.images.focus_followers import steps_for
-from common.domain.images.hiding_content import check_can_follow_now, check_uncovers_nothing, request_hiding_content
-from common.domain.images.image import Priority, Upload
+from common.domain.images.focus_followers import text_for
+from common.domain.images.hiding_content import has_to_follow
+from common.domain.images.image import Image, Priority, Upload
+from common.domain.images.naming import put_name
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import Processing
 from common.domain.visibility.hiding import hiding_steps
 from common.ports import Ports
-from common.usecases.publish_job import publish
-from gateway.images.add_rendition import RenditionPolicy, add_named_rendition, shrink_unless_exact
-from gateway.images.remake_rendition import edit_image
+from gateway.images.add_rendition import RenditionPolicy, add_named_rendition, publish_content
+from gateway.images.check_watermarks import check_marks
 
 
 class Put(NamedTuple):
@@ -34,25 +35,25 @@ async def put_rendition(
     policy: RenditionPolicy,
     *,
     force: bool = False,
+    check: Callable[[Image], None] = lambda _: None,
 ) -> Put:
     """Does what `add_named_rendition` does, and has the content hide what the first name does.
 
-    After a crash between the two, the same request does the rest. With `force`, the content may lose a hiding step.
+    One transaction checks the image, moves the name and queues the content's job. With `force`, the content or the path
+    may lose a hiding step. `check` sees the locked image, and may refuse by raising.
     Also raises InvalidParameter, RemakePending and ResultNotReady.
     """
-    if not hiding_steps(steps.canonical):
-        return Put(await add_named_rendition(ports, upload, name, steps, priority, policy))
+    is_hiding = bool(hiding_steps(steps.canonical))
+    if is_hiding and steps.marks:
+        await _check_marks_of_content(ports, upload, name, steps)
+    rule = partial(put_name, force=force)
+    rendition = await add_named_rendition(ports, upload, name, steps, priority, policy, rule, check)
+    content = await publish_content(ports, rendition, name, policy) if is_hiding else None
+    return Put(rendition, content)
 
-    # A cached image may have the steps from before the last remake.
-    if image := await ports.images.get(upload.id):
-        fitted = steps_for(image, shrink_unless_exact(steps, image, policy)).canonical
-        check_can_follow_now(image, name, fitted)
-        if not force:
-            check_uncovers_nothing(image, name, fitted)
-    rendition = await add_named_rendition(ports, upload, name, steps, priority, policy)
 
-    edit = await edit_image(ports, upload.id, partial(request_hiding_content, name=name, priority=priority))
-    if edit.queued:
-        await publish(ports, edit.queued, policy.stale_after)
-    is_following = edit.is_content(name) and edit.first.awaits_new_steps and edit.first.is_remaking(name)
-    return Put(edit.named(name) or rendition, edit.first if is_following else None)
+async def _check_marks_of_content(ports: Ports, upload: Upload, name: str, steps: Processing) -> None:
+    """The content's job draws the watermarks again, even if the name gets a picture that is made already."""
+    image = await ports.images.get(upload.id)
+    if image and has_to_follow(image, name, text_for(image, steps)):
+        await check_marks(ports, image.owner, [steps])

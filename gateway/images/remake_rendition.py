@@ -11,11 +11,13 @@ from uuid import UUID
 from common.domain.images.focus_followers import focus_steps
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.image_edit import ImageEdit, remove_name
-from common.domain.images.remake import request_content, request_remake, request_repair
+from common.domain.images.naming import remake_content, remake_name
+from common.domain.images.remake import request_remake, request_repair
 from common.domain.images.rendition import AskedBy, Rendition
 from common.domain.images.reservation import reserve
 from common.domain.processings.processing import Processing, parse
-from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition
+from common.domain.steps import Watermark
+from common.errors import Archived, FileLost, ImageNotFound, InvalidProcessing, NoSuchRendition, RemakePending
 from common.ports import Ports
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import is_lost, matches_checksum
@@ -28,8 +30,9 @@ from gateway.images.add_rendition import (
     check_with_marks,
     follower_steps,
     further_rendition,
+    publish_content,
 )
-from gateway.images.check_watermarks import keep_marks
+from gateway.images.check_watermarks import check_marks, keep_marks
 from gateway.images.copy_files import is_stored, keep_original
 
 
@@ -47,7 +50,7 @@ async def remake_rendition(
     A name that has no picture just gets the steps.
 
     `check` sees the locked image, and may refuse by raising.
-    Raises RateLimited, RemakePending, and what `add_named_rendition` does.
+    Raises RateLimited, RemakePending, ResultNotReady, and what `add_named_rendition` does.
     """
     quota = await ports.quotas.quota_of(upload.owner, policy.max_stored_bytes)
     keeps_steps = steps is None
@@ -59,6 +62,11 @@ async def remake_rendition(
         await keep_marks(ports, upload.owner, [steps])
     await keep_original(ports, upload)
 
+    def check_image(image: Image) -> None:
+        check(image)
+        if keeps_steps and _own_steps_in(image, name) != steps:  # they may hide more by now
+            raise RemakePending
+
     def request(edit: ImageEdit) -> None:
         check(edit.image)
         job = requested
@@ -67,36 +75,38 @@ async def remake_rendition(
         stays = keeps_steps and edit.upload.followers.get(name) != steps.canonical
         request_remake(edit, name, job, policy.max_renditions, keeps_steps=stays)
         reserve(edit, job.rendition.expected_bytes, policy)
-        if edit.queued and not keeps_steps:
+        if edit.queued is None:
+            edit.undo()  # if the name has to move, the transaction that moves it cancels its earlier remake
+            return
+        if not keeps_steps:
             edit.set_follower(name, follower_steps(upload, steps, policy))
+        remake_content(edit, name, priority)
 
     edit = await edit_image(ports, upload.id, request, quota)
-    if edit.queued:
-        await publish(ports, edit.queued, policy.stale_after)
+    for job in edit.all_queued:
+        await publish(ports, job, policy.stale_after)
     named = edit.named(name)
-    if named and named.remake:
+    if named and (edit.queued or named.remake):
         return named
+
     # The name has no picture yet.
-    rendition = (
-        edit.queued.rendition
-        if edit.queued
-        else await add_named_rendition(ports, upload, name, steps, priority, policy)
-    )
+    rendition = await add_named_rendition(ports, upload, name, steps, priority, policy, remake_name, check_image)
+    if edit.is_content(name):
+        await publish_content(ports, rendition, name, policy)
     if await is_lost(ports, rendition):
         return await remake_rendition(ports, upload, name, None, priority, policy)
-    if edit.is_content(name):
-        edit = await edit_image(ports, upload.id, partial(request_content, name=name, priority=priority))
-        if edit.queued:
-            await publish(ports, edit.queued, policy.stale_after)
-            return edit.named(name) or edit.queued.rendition
     return rendition
 
 
 async def _own_steps(ports: Ports, image_id: UUID, name: str) -> Processing:
+    if (image := await ports.images.get(image_id)) is None:
+        raise NoSuchRendition
+    return _own_steps_in(image, name)
+
+
+def _own_steps_in(image: Image, name: str) -> Processing:
     """Returns the steps that a name has or waits for, with `fill:focus` if it follows. Raises NoSuchRendition."""
-    image = await ports.images.get(image_id)
-    rendition = image.named().get(name) if image else None
-    if image is None or rendition is None:
+    if (rendition := image.named().get(name)) is None:
         raise NoSuchRendition
     return parse(focus_steps(image, name, rendition) or rendition.next_steps(name))
 
@@ -108,8 +118,8 @@ async def repair_result(
 
     `is_request`: somebody waits for it. See `request_repair`.
 
-    Raises ImageNotFound, Unavailable, and FileLost if the original is lost too. A wrong store looks so too, so no row
-    changes.
+    Raises ImageNotFound, Unavailable, and FileLost if the original is lost too or a watermark isn't public. A wrong
+    store looks like a loss too, so no row changes.
     """
     if (upload := await ports.images.upload(rendition.image_id)) is None:
         raise ImageNotFound
@@ -119,6 +129,7 @@ async def repair_result(
             raise FileLost
     except Archived as error:
         raise FileLost(error.detail) from error
+    await _check_marks_for_repair(ports, rendition)
     edit = await edit_image(
         ports, upload.id, partial(request_repair, lost=rendition, is_request=is_request, is_for_link=is_for_link)
     )
@@ -126,16 +137,27 @@ async def repair_result(
         await publish(ports, edit.queued, stale_after)
 
 
-async def free_rendition(ports: Ports, upload: Upload, name: str, policy: RenditionPolicy) -> int:
+async def _check_marks_for_repair(ports: Ports, lost: Rendition) -> None:
+    """Raises FileLost if the repair would draw a watermark that isn't public. A link's visitor may read the error."""
+    if Watermark.name not in lost.processing:
+        return
+    try:
+        await check_marks(ports, lost.owner, [parse(lost.processing, keeps_unknown=True)])
+    except InvalidProcessing as error:
+        raise FileLost("The picture's file is lost, and can't be made again without its watermark.") from error
+
+
+async def free_rendition(
+    ports: Ports, upload: Upload, name: str, policy: RenditionPolicy, *, force: bool = False
+) -> int:
     """Removes a name, and frees its picture if that can be made again.
 
     Returns the freed bytes. Raises what `remove_name` does.
     """
     old = await _named(ports, upload.id, name)
     may_free = old and await _is_freeable(ports, upload, old, policy)
-    edit = await edit_image(
-        ports, upload.id, partial(remove_name, name=name, freeable=old.processing if old and may_free else None)
-    )
+    freeable = old.processing if old and may_free else None
+    edit = await edit_image(ports, upload.id, partial(remove_name, name=name, freeable=freeable, force=force))
     return sum(result.size_bytes for result in edit.retired)
 
 

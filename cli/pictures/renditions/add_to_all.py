@@ -53,6 +53,10 @@ _REFUSALS = (
 Outcome = Literal["added", "already_present", "refused", "skipped"]
 
 
+class _Skipped(Exception):
+    """The command leaves an image alone. The message says why."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Totals:
     """How far adding a rendition to all images has come.
@@ -95,15 +99,21 @@ async def add_to_all(
     counts: Counter[Outcome] = Counter()
     semaphore = asyncio.Semaphore(CONCURRENT_ADDITIONS)
 
-    async def add_unless_skipped(listed_image: Image) -> Outcome:
-        # The owner may have redacted the picture since the page was read.
-        image = await ports.images.get(listed_image.id) or listed_image
+    def check_wanted(image: Image) -> None:
         if reason := _reason_to_skip(image, name, steps, force=force):
-            on_skip(image, f"{name} is skipped, because {reason}")
+            raise _Skipped(reason)
+
+    async def add_unless_skipped(listed_image: Image) -> Outcome:
+        image = await ports.images.get(listed_image.id) or listed_image
+        try:
+            check_wanted(image)
+            if not is_preset:
+                check_new_areas(steps, image)
+            # The owner may blur or redact the picture at any moment, so the locked image is checked again.
+            await put_rendition(ports, image, name, steps, Priority.LOW, policy, force=force, check=check_wanted)
+        except _Skipped as skipped:
+            on_skip(image, f"{name} is skipped, because {skipped}")
             return "skipped"
-        if not is_preset:
-            check_new_areas(steps, image)
-        await put_rendition(ports, image, name, steps, Priority.LOW, policy, force=force)
         return "added"
 
     async def add_to_image(image: Image) -> Outcome:

@@ -174,7 +174,8 @@ class Remove:
         elif rendition_hides(old) & PARTS and not self.force:
             _report_skip(report, image, self.name, "it hides an area or faces")
         else:
-            yield Task(image=image, old=old, start=partial(free_rendition, ports, image, self.name, self.policy))
+            start = partial(free_rendition, ports, image, self.name, self.policy, force=self.force)
+            yield Task(image=image, old=old, start=start)
 
 
 async def count_tasks(ports: Ports, plan: Plan, selection: Selection, report: Report) -> GroupCounts:

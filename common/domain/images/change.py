@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
+from uuid import UUID
 
 from common.domain.images import key_moves
 from common.domain.images.focus_followers import Room
@@ -28,6 +29,7 @@ class Change:
     `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
     `uncovers`: the image needn't hide what that upload does.
     `room`: the limits for crops that follow a new focus.
+    `closed_marks`: the watermarks that those crops may not draw again.
     """
 
     filename: str | None = None
@@ -41,6 +43,7 @@ class Change:
     overwrites: bool = False
     uncovers: bool = False
     room: Room = field(default_factory=Room)
+    closed_marks: frozenset[UUID] = frozenset()
 
     @property
     def may_change_key(self) -> bool:

@@ -4,12 +4,15 @@ The name's rendition has the point in its steps, as in `resize:200x200:fill:0.3x
 steps as they were asked for.
 """
 
+from collections.abc import Set
 from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
+from uuid import UUID
 
 from common.domain.ids import uuid7
 from common.domain.images.freeing import may_be_freed
+from common.domain.images.hiding_content import has_to_follow
 from common.domain.images.image import Image, Upload
 from common.domain.images.image_edit import ImageEdit, cancel_remake_of
 from common.domain.images.remake import changes_steps, request_content, restart
@@ -75,26 +78,57 @@ def must_follow(before: Image, after: Image) -> bool:
     return bool(after.followers) and before.focus != after.focus
 
 
-def follow_focus(edit: ImageEdit, max_renditions: int | None = None) -> None:
+def follow_focus(edit: ImageEdit, max_renditions: int | None = None, closed_marks: Set[UUID] = frozenset()) -> None:
     """Queues a job for each follower that isn't at the image's focus, and sets the quota that these need.
 
-    Raises TooManyRenditions if old pictures that have to stay have filled the image.
+    A follower that draws one of the `closed_marks` keeps its picture, because those watermarks aren't public.
+
+    Raises:
+        TooManyRenditions: Old pictures that have to stay have filled the image.
+        RemakePending: The content waits to be covered, and another name has the job that would have to do it.
     """
-    content_name = _name_of_content(edit)
-    for name in edit.upload.followers:
-        rendition = edit.named(name)
-        asked = rendition and focus_steps(edit.upload, name, rendition)
-        if rendition and asked:
-            with suppress(InvalidProcessing):  # a plugin has changed, so no worker could make these steps
-                steps = steps_for(edit.upload, parse(asked, keeps_unknown=True)).canonical
-                _move(edit, name, rendition, steps, is_content=name == content_name)
-
-    if content_name and content_name in edit.upload.followers and not edit.first.failure:
-        with suppress(RemakePending):  # another name has the first rendition's job
-            request_content(edit, content_name, Priority.NORMAL)
-
+    # The first name goes first, because the content needs the first rendition's job more than other names do.
+    for name in sorted(edit.upload.followers, key=lambda name: not edit.is_content(name)):
+        catch_up_with_focus(edit, name, closed_marks)
     if max_renditions and edit.more_bytes:
         _check_room(edit, max_renditions)
+
+
+def catch_up_with_focus(edit: ImageEdit, name: str, closed_marks: Set[UUID] = frozenset()) -> None:
+    """Does what `follow_focus` does for one name, if that is a follower."""
+    rendition = edit.named(name)
+    asked = rendition and focus_steps(edit.upload, name, rendition)
+    if not (rendition and asked):
+        return
+    try:
+        steps = steps_for(edit.upload, parse(asked, keeps_unknown=True))
+    except InvalidProcessing:  # a plugin has changed, so no worker could make these steps
+        return
+    if not closed_marks.isdisjoint(steps.marks):
+        return
+
+    is_content = name == _name_of_content(edit)
+    _move(edit, name, rendition, steps.canonical, is_content=is_content)
+    if is_content and not edit.first.failure:
+        _take_content_along(edit, name)
+
+
+def _take_content_along(edit: ImageEdit, name: str) -> None:
+    """Has the content follow its name. It stays if another name has the first rendition's job, but never uncovered."""
+    try:
+        request_content(edit, name, Priority.NORMAL)
+    except RemakePending:
+        if has_to_follow(edit.image, name, edit.names[name]):
+            raise
+
+
+def marks_of_followers(upload: Upload) -> set[UUID]:
+    """Returns the watermarks that a new focus would have drawn again."""
+    marks: set[UUID] = set()
+    for asked in upload.followers.values():
+        with suppress(InvalidProcessing):
+            marks.update(parse(asked, keeps_unknown=True).marks)
+    return marks
 
 
 def _check_room(edit: ImageEdit, max_renditions: int) -> None:

@@ -10,8 +10,7 @@ doesn't show them. To *drop* a rendition is to unlist it, and to *free* it is to
 remake.py has the changes that need a render.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from uuid import UUID
@@ -21,9 +20,17 @@ from common.domain.images.deletion import Deletion
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Image, Priority, Upload
 from common.domain.images.rendition import AskedBy, Rendition, Result
 from common.domain.jobs.job import Check, Job, JobState, new_job
-from common.domain.visibility.hiding import EVERYTHING, Binding, first_processings_of
+from common.domain.visibility.bound_by_names import uncovered_by_names
+from common.domain.visibility.hiding import EVERYTHING, Binding, path_bindings_of
 from common.domain.visibility.uncovering import dropped_step
-from common.errors import NoSuchRendition, RemakePending, RenditionOfUpload, ResultNotReady, TooManyRenditions
+from common.errors import (
+    InvalidParameter,
+    NoSuchRendition,
+    RemakePending,
+    RenditionOfUpload,
+    ResultNotReady,
+    TooManyRenditions,
+)
 
 
 class ImageEdit:
@@ -110,8 +117,23 @@ class ImageEdit:
     @property
     def image(self) -> Image:
         """The image as readers will see it after the change."""
-        listed = [job.rendition for job in self.jobs.values() if job.rendition.asked_by is not AskedBy.LINK]
-        return Image.of(self.upload, listed, self._priority, self._created_at)
+        return self._image_of(self.upload, self.jobs.values())
+
+    def _image_of(self, upload: Upload, jobs: Iterable[Job]) -> Image:
+        listed = [job.rendition for job in jobs if job.rendition.asked_by is not AskedBy.LINK]
+        return Image.of(upload, listed, self._priority, self._created_at)
+
+    @property
+    def outdates_path(self) -> bool:
+        """Whether the pictures at the image's path must hide something else now, so that caches have to drop them."""
+        if not (self.upload.key and self.has_changed):
+            return False
+        before = path_bindings_of(self._image_of(self.upload_before, self.before.values()))
+        after = path_bindings_of(self.image)
+        if not set(after).issubset(before):
+            return True
+        kept = [binding.processing for binding in after]
+        return any(dropped_step(binding, kept, (self.upload.width, self.upload.height)) for binding in before)
 
     @property
     def result_keys(self) -> set[str]:
@@ -171,8 +193,7 @@ class ImageEdit:
             names[name] = processing
         else:
             names.pop(name, None)
-        with self._invalidating_paths():
-            self.change_upload(replace(self.upload, names=names))
+        self.change_upload(replace(self.upload, names=names))
 
     def set_follower(self, name: str, steps: str | None) -> None:
         """Remembers the name's steps with `fill:focus`. With None, the name doesn't follow the focus."""
@@ -190,21 +211,10 @@ class ImageEdit:
         The fence is raised, so that a worker that still runs the job can't store its result. A higher fence also tells
         a later deletion that several attempts may have left files.
         """
-        with self._invalidating_paths():
-            self.change(replace(rendition, attempts=0, remake_failure=None, delay=None))
+        self.change(replace(rendition, attempts=0, remake_failure=None, delay=None))
         job = self.jobs[rendition.id]
         self.jobs[job.id] = replace(job, state=JobState.OFFERED, fence=job.fence + 1, outages=0, crashes=0)
         self._queued_ids.append(job.id)
-
-    @contextmanager
-    def _invalidating_paths(self) -> Iterator[None]:
-        """Tells caches if the block makes the first rendition hide more, because its pictures by path then do too."""
-        before = first_processings_of(self.image)
-        yield
-        event = EventType.IMAGE_INVALIDATED, self.image_id
-        hides_more = not set(first_processings_of(self.image)).issubset(before)
-        if self.upload.key and hides_more and event not in self.events:
-            self.events.append(event)
 
     def drop(self, rendition: Rendition, *, may_free: bool = True) -> None:
         """Unlists a rendition other than the first. With `may_free` it is freed too, and else kept for links.
@@ -293,17 +303,18 @@ def _reserve_old_picture(edit: ImageEdit, rendition: Rendition) -> None:
         edit.change(replace(rendition, remake=remake))
 
 
-def delete_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
+def delete_name(edit: ImageEdit, name: str, freeable: str | None, *, force: bool = False) -> None:
     """Removes a name as `remove_name` does, and has a freed picture's file deleted within seconds."""
-    remove_name(edit, name, freeable)
+    remove_name(edit, name, freeable, force=force)
     edit.deleted = edit.before.keys() - edit.jobs.keys()
 
 
-def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
+def remove_name(edit: ImageEdit, name: str, freeable: str | None, *, force: bool = False) -> None:
     """Removes any name but the first.
 
     The name's picture is freed only if no other name needs it, and if its processing is `freeable`: the caller has
     checked that this processing could be made again. Otherwise the picture is kept for links.
+    Without `force`, this raises InvalidParameter if the image's path would then hide less.
     """
     rendition = edit.named(name)
     if rendition is None or edit.upload.is_trashed:
@@ -313,8 +324,15 @@ def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
     if rendition.asked_by is AskedBy.UPLOAD:
         _check_completed(rendition)
 
+    before = edit.image
     cancel_remake_of(edit, name)
     edit.set_name(name, None)
+    if not force and (lost := uncovered_by_names(before, edit.image)):
+        raise InvalidParameter(
+            "force",
+            f"this rendition hides something with {lost.canonical}, also in the image's placeholder and at its path. "
+            "Deleting it shows that again, so keep it, or delete it with force=true",
+        )
     edit.set_follower(name, None)
     is_still_needed = rendition.is_first or edit.names_of(rendition)
     if not is_still_needed:

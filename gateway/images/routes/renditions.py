@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Annotated
 
-from fastapi import APIRouter, Path, Request, Response
+from fastapi import APIRouter, Path, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
 from common.domain.accounts.principal import Principal
@@ -30,6 +30,7 @@ from gateway.state import Gateway, InGateway
 
 RENDITION = f"{IMAGE}/renditions/{{name}}"
 Name = Annotated[str, Path(json_schema_extra={"pattern": f"^{NAME}$"})]
+Force = Annotated[bool, Query(description="delete it even if the image's path and placeholder then hide less")]
 
 
 class RenditionRequest(BaseModel):
@@ -107,14 +108,16 @@ async def read_rendition(
     return await result_response(request, gateway, caller, content_of(rendition), NEGOTIATED | applied, image_id, name)
 
 
-async def remove_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name) -> Response:
+async def remove_rendition(
+    caller: Caller, gateway: InGateway, image_id: ImageId, name: Name, force: Force = False
+) -> Response:
     """Delete any rendition but the upload's first. A link to its picture has that made again.
 
     The picture stays if another name refers to it, its original is lost, \
 its watermark is deleted or in the trash, or today's limits refuse it."""
     await gateway.image(caller, image_id)
     async with gateway.limits.changes.slot(caller.payer):
-        await delete_rendition(gateway.ports, image_id, name, gateway.renditions)
+        await delete_rendition(gateway.ports, image_id, name, gateway.renditions, force=force)
     return Response(status_code=204)
 
 

@@ -440,7 +440,7 @@ DEEDS = {
     "add a rendition": Deed(
         one_that_nobody_has_read,
         add_another,
-        f"renditions.rendition renditions.add_rendition queue.publish dispatch.mark_queued {SHOWN}",
+        f"renditions.rendition renditions.add_rendition queue.publish dispatch.mark_queued {SHOWN} notifier.notify",
     ),
     "upload from the store": Deed(
         nothing, upload_from_the_store, "blobs.copy images.add queue.publish dispatch.mark_published"

@@ -69,3 +69,12 @@ async def test_another_rendition_of_the_upload_goes_and_its_link_makes_it_again(
         assert (after["status"], list(after["renditions"])) == ("completed", ["large"])
         assert after["result"]["sha256"] == before.json()["result"]["sha256"]
         assert (await world.http.get(link)).text == made(PICTURE, "resize:7")
+
+
+async def test_the_only_name_that_hides_an_area_of_the_path_needs_force():
+    async with shop() as world:
+        image_id = await world.uploaded(processing="none")
+        await added(world, image_id, "redact:5x5+1+1")
+
+        assert slug(await world.get(THUMB, image_id, "DELETE")) == (422, "validation")
+        assert (await world.get(f"{THUMB}?force=true", image_id, "DELETE")).status_code == 204

@@ -141,7 +141,7 @@ class ImageChanger:
         stored = await follow(connection, self._steps.store(image, changed))
         queued = []
         if must_follow(image, stored):
-            edit = await queue_followers(db, connection, image.id, change.room)
+            edit = await queue_followers(db, connection, image.id, change.room, change.closed_marks)
             stored = edit.image
             queued = edit.all_queued
         # A withdrawn replacement changes twice: it becomes an earlier version, and then follows the image.

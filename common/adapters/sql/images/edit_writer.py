@@ -8,6 +8,7 @@ from sqlalchemy import bindparam, case, delete, insert, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement
+from common.adapters.sql.events.log import inserting_invalidation, invalidation_row
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.conversions import (
     names_column,
@@ -22,6 +23,7 @@ from common.adapters.sql.images.tables import IMAGES, RENDITIONS, RETIRED_RESULT
 from common.adapters.sql.jobs.scheduler import OF_LANE, lane_name, new_turn
 from common.adapters.sql.jobs.states import IS_READY, JOB_ID, NO_ERRORS, NO_JOB, NOT_QUARANTINED, OF_IMAGE
 from common.adapters.sql.sources.tables import LINKED_COPIES
+from common.domain.events.event import EventType
 from common.domain.ids import uuid7
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.rendition import AskedBy
@@ -45,6 +47,7 @@ class EditWriter:
         self._deleting = db.prepared(inserting_deletions(db))
         self._retiring = db.prepared(insert(RETIRED_RESULTS).inline().values(retired_at=db.current_time()))
         self._adding_event = db.prepared(insert(EVENTS).inline().values(created_at=db.current_time()))
+        self._invalidating = db.prepared(inserting_invalidation(db))
         self._pinning = db.prepared(db.insert(LINKED_COPIES).inline().on_conflict_do_nothing())
         self._telling_jobs = db.prepared(telling_jobs(db))
 
@@ -80,9 +83,17 @@ class EditWriter:
             yield self._telling_jobs, {"of_image": edit.image_id}
         for result in edit.retired:
             yield self._retiring, {"key": result.key, "image_id": edit.image_id}
-        for kind, row_id in edit.events:
-            event = {"id": uuid7(), "type": kind, "row_id": row_id, "image_id": edit.image_id}
-            yield self._adding_event, event | {"owner": edit.upload.owner}
+        yield from self._events(edit)
+
+    def _events(self, edit: ImageEdit) -> Iterator[Write]:
+        upload = edit.upload
+        events = edit.events
+        if edit.outdates_path:
+            yield self._invalidating, invalidation_row(upload.owner, upload.id, [upload.key])
+            events = [(kind, row_id) for kind, row_id in events if kind is not EventType.IMAGE_INVALIDATED]
+        for kind, row_id in events:
+            event = {"id": uuid7(), "type": kind, "row_id": row_id, "image_id": upload.id, "owner": upload.owner}
+            yield self._adding_event, event
 
     def _removals(self, edit: ImageEdit) -> Iterator[Write]:
         freed_ids = edit.before.keys() - edit.jobs.keys()

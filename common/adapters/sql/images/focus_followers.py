@@ -1,5 +1,6 @@
 """Queues the jobs that keep an image's crops at its focus, in the transaction that has changed the focus."""
 
+from collections.abc import Set
 from datetime import timedelta
 from uuid import UUID
 
@@ -14,16 +15,18 @@ from common.domain.images.image_edit import ImageEdit
 from common.errors import QuotaExceeded
 
 
-async def queue_followers(db: Database, connection: AsyncConnection, image_id: UUID, room: Room) -> ImageEdit:
+async def queue_followers(
+    db: Database, connection: AsyncConnection, image_id: UUID, room: Room, closed_marks: Set[UUID] = frozenset()
+) -> ImageEdit:
     """Does `follow_focus` to a locked image. The jobs are due at once, so the dispatcher sends missing messages.
 
-    Raises TooManyRenditions and QuotaExceeded.
+    Raises TooManyRenditions, RemakePending and QuotaExceeded.
     """
     of_image = {"of_image": image_id}
     image_row = (await connection.execute(LOCKING_IMAGE, of_image)).mappings().one()
     rendition_rows = (await connection.execute(LOCKING_RENDITIONS, of_image)).mappings().all()
     edit = to_edit(image_row, rendition_rows, db.now())
-    follow_focus(edit, room.max_renditions)
+    follow_focus(edit, room.max_renditions, closed_marks)
 
     if edit.more_bytes:
         try:

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
+from typing import cast
 from uuid import UUID
 
 from sqlalchemy import Text, bindparam, case, func, select
@@ -21,14 +22,13 @@ from common.adapters.sql.images.viewed import path_flag, read_with_refusal
 from common.adapters.sql.jobs.job_change import change_jobs_in
 from common.adapters.sql.jobs.states import OF_IMAGE, retrying
 from common.adapters.sql.sources.refusals import is_image_refused
-from common.domain.images.focus_followers import follow_focus
 from common.domain.images.image import Original, Upload
 from common.domain.images.image_edit import ImageEdit, check_room, give_name
 from common.domain.images.rendition import Rendition
 from common.domain.images.window import Window
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Standing
-from common.ports.rendition_store import LinkedRendition
+from common.ports.rendition_store import GiveName, LinkedRendition
 
 _C = RENDITIONS.c
 _IS_THE_RENDITION = (_C.image_id == OF_IMAGE) & (_C.processing == bindparam("of_processing", type_=Text))
@@ -62,7 +62,7 @@ class SqlRenditionStore:
         max_renditions: int,
         max_stored_bytes: int | None = None,
         *,
-        focus_steps: str | None = None,
+        give: GiveName | None = None,
     ) -> Job | None:
         async with self._limiter.slot(new.owner, max_stored_bytes), self._db.transaction() as connection:
             # Whoever adds a rendition to this image, or deletes it, waits here.
@@ -88,11 +88,14 @@ class SqlRenditionStore:
                     job = await self._retry(connection, job, new.rendition.expected_bytes, max_stored_bytes)
                 rendition_rows = (await connection.execute(LOCKING_RENDITIONS, image)).mappings().all()
                 edit = to_edit(image_row, rendition_rows, new.created_at)
-                give_name(edit, name, edit.renditions[job.id], max_renditions)
-                edit.set_follower(name, focus_steps)
-                if focus_steps:
-                    follow_focus(edit)  # the focus may have changed since the caller read it
+                if give:
+                    give(edit, edit.renditions[job.id])
+                else:
+                    give_name(edit, name, edit.renditions[job.id], max_renditions)
                 await self._store_edit(connection, edit, due_in, max_stored_bytes)
+                named = cast(Rendition, edit.named(name))
+                if (named.id, named.processing) != (job.id, job.rendition.processing):
+                    job = edit.jobs[named.id]
         return job
 
     async def retry_renditions(
