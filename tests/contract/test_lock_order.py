@@ -112,6 +112,7 @@ def changes_of(images, rows):
             await images.record_takedown(hidden_file, None)
             while await images.end_taken_down(hidden_file, None):
                 pass
+            return hidden_file
 
         return run
 
