@@ -19,7 +19,7 @@ from tests.contract.keyed_images import COPY, add, end, on_sql, replacing
 from tests.support.databases import recorded
 from tests.support.gateway import ADMIN, ALICE
 from tests.support.polling import eventually
-from tests.support.publisher import publishing
+from tests.support.publisher import link_of, publishing
 
 pytestmark = on_sql
 
@@ -117,6 +117,20 @@ async def test_after_a_repeat_each_image_has_one_audit_entry_and_its_tags(alice,
         return tags <= {tag for each in events for tag in tags_of_digests(link_keys, [each.image_id], each.key_digests)}
 
     await eventually(events_have_all_tags, "the invalidations")
+
+
+async def test_the_first_commit_ends_the_links_and_paths_of_every_image(alice, images, monkeypatch):
+    first = await alice.upload()
+    second = await alice.upload(key="shop/twin.jpg")
+
+    async def fail(*_):
+        raise Unavailable("database", "it is restarting")
+
+    monkeypatch.setattr(takedowns, "_untrashed_images", fail)
+    assert (await alice.take_down(first)).status_code == 503
+
+    alice.restart()
+    assert await alice.statuses(link_of(first), link_of(second), "/s/shop/twin.jpg") == [404, 404, 404]
 
 
 async def test_a_takedown_completes_the_record_of_a_refused_file(alice, images):

@@ -15,7 +15,8 @@ from structlog.testing import capture_logs
 
 from cli.embedded.settings import folder_settings
 from common.adapters.disk_reserve import AMPLE_SECONDS
-from common.adapters.sql.accounts.audit import SqlAuditLog
+from common.adapters.sql.accounts.audit import SqlAuditLog, write_entries
+from common.adapters.sql.images import takedowns
 from common.domain.accounts.principal import Principal, pseudonym
 from common.ports import Stores
 from common.wiring import open_ports
@@ -117,7 +118,12 @@ def entries(monkeypatch):
         await add_entries(self, new)
         stored.extend(new)
 
+    async def write_and_note(connection, new):
+        await write_entries(connection, new)
+        stored.extend(new)
+
     monkeypatch.setattr(SqlAuditLog, "add_entries", add_and_note)
+    monkeypatch.setattr(takedowns, "write_entries", write_and_note)
     return stored
 
 

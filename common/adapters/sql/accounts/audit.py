@@ -10,6 +10,7 @@ from itertools import product
 from typing import Any
 
 from sqlalchemy import ColumnElement, Select, delete, func, insert, literal, select, tuple_
+from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
 from common.adapters.sql.connections.database import Database
@@ -48,6 +49,12 @@ class SqlAuditLog:
     async def forget_entries(self, before: datetime, limit: int) -> int:
         oldest = select(_A.id).where(_A.at < before).order_by(_A.at).limit(limit)
         return (await self._db.execute(delete(AUDIT_ENTRIES).where(_A.id.in_(oldest)))).rowcount
+
+
+async def write_entries(connection: AsyncConnection, entries: Sequence[AuditEntry]) -> None:
+    """Stores entries in the caller's transaction."""
+    if entries:
+        await connection.execute(insert(AUDIT_ENTRIES), [asdict(entry) for entry in entries])
 
 
 def _select_by_picture(picture: str, filters: dict[str, frozenset[str]]) -> list[Select[Any]]:

@@ -9,10 +9,10 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Select, func, insert, or_, select, tuple_, type_coerce, union, update
+from sqlalchemy import Select, func, or_, select, tuple_, type_coerce, union, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
+from common.adapters.sql.accounts.audit import write_entries
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import inserting_invalidation, invalidation_row, write_invalidation
@@ -51,7 +51,7 @@ class Takedowns:
             if has_changed and auditor:
                 picture = PictureNames.of(image) if image else None
                 entry = auditor.entry(Action.IMAGE_TAKEDOWN, hidden_file.owner, image_id, picture)
-                await connection.execute(insert(AUDIT_ENTRIES), asdict(entry))
+                await write_entries(connection, [entry])
             if image is None or image.is_trashed:
                 # No batch will end it, but caches may still have its path.
                 await write_invalidation(self._db, connection, hidden_file.owner, image_id, [hidden_file.key])
@@ -152,13 +152,12 @@ async def _audit(connection: AsyncConnection, auditor: Auditor, ended: Sequence[
     recorded: set[UUID] = set()
     for batch in in_batches([image.id for image in ended]):
         recorded.update(await connection.scalars(select(_H.image_id).where(_H.image_id.in_(batch), _H.is_takedown)))
-    rows = [
-        asdict(auditor.entry(Action.IMAGE_TAKEDOWN, image.owner, image.id, PictureNames.of(image)))
+    entries = [
+        auditor.entry(Action.IMAGE_TAKEDOWN, image.owner, image.id, PictureNames.of(image))
         for image in ended
         if image.id not in recorded
     ]
-    if rows:
-        await connection.execute(insert(AUDIT_ENTRIES), rows)
+    await write_entries(connection, entries)
 
 
 async def _lock_followers(connection: AsyncConnection, images: Sequence[Upload]) -> dict[UUID, UUID]:
