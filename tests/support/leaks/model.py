@@ -1,42 +1,56 @@
-"""Says where the marker may show.
+"""The first judge: a model of the rules, which says where the marker may show.
 
-The model shares no code with the service, and never reads `hides`. From the owner's list of images it takes only their
-keys, files and steps, and whether they are in the trash. It remembers what each image has hidden, and demands that
-until the owner's explicit word lifts it.
+The model shares no code with the service, and never reads `hides`. From the owner's list of images it takes their keys,
+files and steps, and whether they are in the trash. It remembers what each image has hidden, and demands that until the
+owner's explicit word lifts it. Where the rules say nothing, it allows either outcome.
 """
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from enum import Enum
+from enum import Flag, auto
 from typing import NamedTuple
 
-from tests.support.leaks.publicity import Publicity, Resource
+from tests.support.leaks.closed_files import ClosedFiles, Images, Resource, holders_of
+from tests.support.leaks.publicity import Publicity
 
 
-class Marker(Enum):
-    """What a stranger must find at a URL."""
+class Marker(Flag):
+    """What a stranger finds at a URL, or all that they may find."""
 
-    SHOWN = "a picture with the marker"
-    COVERED = "a picture without the marker"
-    ABSENT = "no picture"
+    SHOWN = auto()  # a picture with the marker
+    COVERED = auto()  # a picture without the marker
+    ABSENT = auto()  # no picture
+    ANYTHING = SHOWN | COVERED | ABSENT
 
 
 class Hiding(NamedTuple):
-    """Where an image must hide the marker: by path, where the product chooses a picture, and in which renditions."""
+    """Where an image must hide the marker.
+
+    Attributes:
+        by_path: In pictures by path.
+        by_area: There by a `redact`, which also binds its placeholder, and the next image that takes its key.
+        when_chosen: Where the product chooses a picture.
+        names: In these renditions.
+    """
 
     by_path: bool = False
+    by_area: bool = False
     when_chosen: bool = False
     names: frozenset[str] = frozenset()
 
     def joined(self, other: Hiding) -> Hiding:
-        return Hiding(self.by_path or other.by_path, self.when_chosen or other.when_chosen, self.names | other.names)
+        return Hiding(*(own | others for own, others in zip(self, other, strict=True)))
 
 
 class Word(NamedTuple):
-    """The owner's explicit word that a rendition may change, in one image or else in all."""
+    """The owner's word that a rendition may change, in one image or else in all.
+
+    `is_explicit`: it is `remake` or `force`, and so may uncover the path.
+    """
 
     name: str
     image_id: str | None = None
+    is_explicit: bool = True
 
 
 def hides_area(steps: str) -> bool:
@@ -47,12 +61,19 @@ def hides_marker(steps: str) -> bool:
     return any(step.startswith(("redact:", "blur:", "pixelate:")) for step in steps.split("|"))
 
 
+def binds_path(image: Resource, name: str) -> bool:
+    """Whether this name is the image's first rendition, or the image has none."""
+    return image["rendition"] in (name, None)
+
+
 def _hiding_by_steps(image: Resource) -> Hiding:
     steps = {name: rendition["processing"] for name, rendition in image["renditions"].items()}
     first = [image["processing"] or "", steps.get(image["rendition"], "")]
-    by_path = any(map(hides_marker, first))
+    by_area = any(map(hides_area, [*first, *(steps[name] for name in steps if binds_path(image, name))]))
+    by_path = by_area or any(map(hides_marker, first))
     return Hiding(
         by_path=by_path,
+        by_area=by_area,
         when_chosen=by_path or any(map(hides_area, steps.values())),
         names=frozenset(name for name in steps if hides_marker(steps[name])),
     )
@@ -60,27 +81,35 @@ def _hiding_by_steps(image: Resource) -> Hiding:
 
 @dataclass
 class Model:
-    """The owner's uploads, and what they must hide.
+    """The owner's uploads and the source's copies, and what they must hide.
 
     Attributes:
-        marked_files: The hashes of the files that have the marker. The copy that `hide` makes isn't among them.
+        marked_files: The hashes of the files that have the marker. The file that `hide` makes isn't among them.
         origin_files: The hashes of the origin's files, by the image keys of their paths.
-        used_keys: The image keys that an upload has or once had.
+        used_keys: The image keys that an image has or once had.
+        uncovering: The images that have taken their keys with `uncover=true` since the last update.
     """
 
     marked_files: set[str] = field(default_factory=set)
     origin_files: dict[str, str] = field(default_factory=dict)
     used_keys: set[str] = field(default_factory=set)
-    images: dict[str, Resource] = field(default_factory=dict)
+    uncovering: set[str] = field(default_factory=set)
+    images: Images = field(default_factory=dict)
     publicity: Publicity = field(default_factory=Publicity)
+    closed_files: ClosedFiles = field(default_factory=ClosedFiles)
     _hidings: dict[str, Hiding] = field(default_factory=dict)
 
-    def _allow(self, word: Word) -> None:
-        """Lifts what the rendition has hidden. `update` then adds what is still hidden by steps."""
-        for image_id in [word.image_id] if word.image_id else self.images:
-            old = self._hidings[image_id]
-            by_path = old.by_path and word.name != self.images[image_id]["rendition"]
-            self._hidings[image_id] = Hiding(by_path, by_path, old.names - {word.name})
+    @property
+    def uploads(self) -> list[Resource]:
+        return [image for image in self.images.values() if not image["is_copy"]]
+
+    def holder_of(self, key: str) -> Resource | None:
+        """Returns the upload or the copy that has a key."""
+        return holders_of(self.images).get(key)
+
+    def upload_at(self, key: str) -> Resource | None:
+        holder = self.holder_of(key)
+        return holder if holder and not holder["is_copy"] else None
 
     def demand(self, image_id: str, hiding: Hiding) -> None:
         """Notes that an image must hide at least this, whatever its steps are."""
@@ -90,26 +119,48 @@ class Model:
         return self._hidings[image_id]
 
     def update(self, images: Iterable[Resource], word: Word | None = None) -> None:
-        """Takes in the owner's uploads as they are after an operation."""
+        """Takes in the owner's images as they are after an operation."""
         if word:
             self._allow(word)
         now = {image["id"]: image for image in images}
         for image in now.values():
-            self._inherit(image)
+            self._take_place(image)
             self._bind_new_names(image, word)
         for image in now.values():
             self.demand(image["id"], _hiding_by_steps(image))
             names = self._hidings[image["id"]].names.intersection(image["renditions"])
             self._hidings[image["id"]] = self._hidings[image["id"]]._replace(names=names)
-        self.images = now
+        self.closed_files.update(self.images, now, self._is_guarded)
         self.publicity.update(now)
-        self.used_keys |= {image["key"] for image in now.values() if image["key"]}
+        self.images = now
+        self.used_keys |= holders_of(now).keys()
+        self.uncovering.clear()
 
-    def _inherit(self, image: Resource) -> None:
-        """An image that takes the place of the same file must hide what that did."""
-        former = self.holder_of(image["key"]) if image["key"] else None
-        if former and former["id"] != image["id"] and former["sha256"] == image["sha256"]:
-            self.demand(image["id"], self._hidings[former["id"]])
+    def _allow(self, word: Word) -> None:
+        """Lifts what the rendition has hidden. `update` then adds what is still hidden by steps."""
+        for image_id in [word.image_id] if word.image_id else self.images:
+            old = self._hidings[image_id]
+            names = old.names - {word.name}
+            if word.is_explicit and binds_path(self.images[image_id], word.name):
+                self._hidings[image_id] = Hiding(names=names)
+            else:
+                self._hidings[image_id] = old._replace(when_chosen=old.by_path, names=names)
+
+    def _take_place(self, image: Resource) -> None:
+        """An image that takes another's key must hide the area that it did, and all that it did of the same file."""
+        former = self.holder_of(image["key"])
+        if former is None or former["id"] == image["id"] or image["is_copy"]:
+            return
+        hidden = self._hidings[former["id"]]
+        is_same_file = former["sha256"] == image["sha256"] and not former["is_copy"]
+        if is_same_file and _hiding_by_steps(image).by_path and not hidden.by_path:
+            self.publicity.end_with_versions(former)
+        if image["id"] in self.uncovering:
+            return
+        if is_same_file:
+            self.demand(image["id"], hidden)
+        elif hidden.by_area and image["sha256"] in self.marked_files:
+            self.demand(image["id"], Hiding(by_path=True, by_area=True, when_chosen=True))
 
     def _bind_new_names(self, image: Resource, word: Word | None) -> None:
         """An image that hides something gets no uncovered rendition unasked."""
@@ -118,23 +169,51 @@ class Model:
             added = image["renditions"].keys() - before["renditions"].keys() - {word.name if word else None}
             self.demand(image["id"], Hiding(names=frozenset(added)))
 
-    def holder_of(self, key: str) -> Resource | None:
-        return next((image for image in self.images.values() if image["key"] == key), None)
+    def _is_guarded(self, image: Resource) -> bool:
+        window = self.publicity.window_of(image["id"])
+        return _hiding_by_steps(image).when_chosen or not window.is_open or window.public_until is not None
 
-    def take_down(self, record_id: str, sha256: str, key: str | None) -> None:
-        """Notes a takedown. It also ends the source's copies of the file, and their windows with them."""
-        self.publicity.take_down(record_id, sha256, key)
-        for origin_key, origin_sha256 in self.origin_files.items():
-            if origin_sha256 == sha256:
-                self.publicity.forget_copy(origin_key)
+    def must_skip(self, key: str | None, sha256: str) -> bool:
+        """Whether `import` or `push` must not bring this file back."""
+        holder = self.upload_at(key)
+        if holder and holder["sha256"] == sha256:
+            return False
+        return (key, sha256) in self.closed_files.recorded or sha256 in self.closed_files.discarded
 
     def at_path(self, key: str) -> Marker:
         """Says what an unsigned URL of the whole picture gives."""
-        if holder := self.holder_of(key):
-            return self._in_picture(holder["id"], is_hidden=self._hidings[holder["id"]].by_path)
-        if key in self.origin_files and self.publicity.shows_origins_file(key, self.origin_files[key]):
-            return Marker.SHOWN
-        return Marker.ABSENT
+        holder = self.holder_of(key)
+        if holder is None:
+            return self._at_origin(key)
+        marker = self._in_picture(holder["id"], is_hidden=self._hidings[holder["id"]].by_path)
+        if not holder["is_copy"]:
+            return marker
+        at_origin = self._at_origin(key)
+        return Marker.ABSENT if at_origin is Marker.ABSENT else marker | (at_origin & Marker.ABSENT)
+
+    def in_unchanged_file(self, key: str) -> Marker:
+        holder = self.upload_at(key)
+        if holder is None:
+            return self._at_origin(key)
+        if holder["sha256"] != self.origin_files.get(key) or not self.publicity.is_public(holder["id"]):
+            return Marker.ABSENT
+        return self._at_origin(key) | Marker.SHOWN
+
+    def _at_origin(self, key: str) -> Marker:
+        file = key, self.origin_files.get(key)
+        if key not in self.origin_files or self.publicity.blocks(*file) or file in self.closed_files.recorded:
+            return Marker.ABSENT
+        return Marker.SHOWN | Marker.ABSENT if file in self.closed_files.doubtful else Marker.SHOWN
+
+    def in_description(self, key: str) -> Marker:
+        """Says what the placeholder of `fm=json` has. It is blurred anyway, so only an area changes it."""
+        expected = self.at_path(key)
+        if Marker.COVERED in expected:
+            return expected | self.in_placeholder(self.holder_of(key)["id"]) & Marker.SHOWN
+        return expected
+
+    def in_placeholder(self, image_id: str) -> Marker:
+        return ~Marker.SHOWN if self._hidings[image_id].by_area else Marker.ANYTHING
 
     def in_chosen_picture(self, image_id: str) -> Marker:
         """Says what a link gives whose steps the product has chosen."""

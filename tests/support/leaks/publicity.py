@@ -1,12 +1,15 @@
-"""Says which images are public, and which of the origin's files a path may show.
+"""Says which images are public.
 
-This part of the model never reads a window or a hidden file from the service. It follows what the owner has asked for.
+This part of the model follows what the owner has asked for. It believes the service's windows only where those are
+narrower, because that shows nothing to anybody.
 """
 
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from datetime import UTC, datetime
+from typing import NamedTuple
 
-Resource = dict[str, Any]
+from tests.support.leaks.closed_files import Images, Resource, holders_of
+
 Edges = dict[str, str | None]
 
 # The edges lie so far off that no window opens or closes during a search.
@@ -22,10 +25,19 @@ class Window(NamedTuple):
 
     @property
     def is_open(self) -> bool:
-        return self.public_from != FUTURE_START and self.public_until != PAST_END
+        now = datetime.now(UTC)
+        has_begun = self.public_from is None or datetime.fromisoformat(self.public_from) <= now
+        return has_begun and (self.public_until is None or now < datetime.fromisoformat(self.public_until))
 
     def inheriting(self, earlier: Window) -> Window:
         return Window(self.public_from or earlier.public_from, self.public_until or earlier.public_until)
+
+    def narrowed(self, other: Window) -> Window:
+        starts = filter(None, [self.public_from, other.public_from])
+        ends = filter(None, [self.public_until, other.public_until])
+        return Window(
+            max(starts, key=datetime.fromisoformat, default=None), min(ends, key=datetime.fromisoformat, default=None)
+        )
 
 
 class HiddenFile(NamedTuple):
@@ -44,89 +56,67 @@ class Publicity:
     Attributes:
         hidden_files: The records that the owner hasn't lifted.
         _asked_edges: The edges that the owner has set since the last update, by image.
-        _copies: The ids of the source's copies that the owner has given a window, by image key.
         _ended: The images that must not be public, although the owner's list doesn't have them in the trash.
-        _trashed_files: The hashes of the files that were trashed at each image key.
-        _trashed_keys: The image key that each image in the trash has had.
     """
 
     hidden_files: list[HiddenFile] = field(default_factory=list)
-    _images: dict[str, Resource] = field(default_factory=dict)
+    _images: Images = field(default_factory=dict)
     _windows: dict[str, Window] = field(default_factory=dict)
     _asked_edges: dict[str, Edges] = field(default_factory=dict)
-    _copies: dict[str, str] = field(default_factory=dict)
     _ended: set[str] = field(default_factory=set)
-    _trashed_files: dict[str, set[str]] = field(default_factory=dict)
-    _trashed_keys: dict[str, str] = field(default_factory=dict)
 
-    def window_of(self, image_id: str | None) -> Window:
+    def window_of(self, image_id: str) -> Window:
         return self._windows.get(image_id, Window())
 
     def set_window(self, image_id: str, edges: Edges) -> None:
         self._asked_edges[image_id] = edges
 
-    def set_window_of_copy(self, copy: Resource, edges: Edges) -> None:
-        self._copies[copy["key"]] = copy["id"]
-        self._windows[copy["id"]] = self.window_of(copy["id"])._replace(**edges)
-
     def end(self, image_id: str) -> None:
         """Demands that an image isn't public, until the owner restores it from the trash."""
         self._ended.add(image_id)
 
-    def own_key(self, image: Resource) -> str | None:
-        return image["key"] or self._trashed_keys.get(image["id"])
+    def end_with_versions(self, image: Resource) -> None:
+        uploads = [each for each in self._images.values() if not each["trashed"] and not each["is_copy"]]
+        self._ended |= {each["id"] for each in uploads if image["key"] and each["former_key"] == image["key"]}
+        self.end(image["id"])
 
     def take_down(self, record_id: str, sha256: str, key: str | None) -> None:
         self.hidden_files.append(HiddenFile(record_id, sha256, is_takedown=True, blocked_key=key))
         for image in self._images.values():
-            if image["sha256"] == sha256:
-                self._ended |= {each["id"] for each in self._with_versions(image)}
-
-    def forget_copy(self, key: str) -> None:
-        self._copies.pop(key, None)
+            if image["sha256"] == sha256 and not image["is_copy"]:
+                self.end_with_versions(image)
 
     def lift(self, sha256: str) -> None:
         self.hidden_files = [each for each in self.hidden_files if each.sha256 != sha256]
 
-    def purge(self, key: str) -> None:
-        self._trashed_files.pop(key, None)
-
-    def update(self, images: dict[str, Resource]) -> None:
-        """Takes in the owner's uploads as they are after an operation."""
-        before = _holders(self._images)
-        holders = _holders(images)
+    def update(self, images: Images) -> None:
+        """Takes in the owner's images as they are after an operation."""
+        before = holders_of(self._images)
+        holders = holders_of(images)
+        old_windows = {key: (holder["id"], self.window_of(holder["id"])) for key, holder in before.items()}
         for key, former in before.items():
-            if former["id"] in images and images[former["id"]]["trashed"]:
-                self._note_trashing(former)
-            elif key in holders:
-                self._inherit(holders[key]["id"], former["id"])
-        for key, holder in holders.items():
-            self._trashed_files.pop(key, None)
-            self._inherit(holder["id"], self._copies.pop(key, None))
+            if former["id"] in images and images[former["id"]]["trashed"] and key not in holders:
+                self.end_with_versions(former)
+            elif key in holders and not holders[key]["is_copy"]:
+                heir_id = holders[key]["id"]
+                self._windows[heir_id] = self.window_of(heir_id).inheriting(self.window_of(former["id"]))
         for image_id, edges in self._asked_edges.items():
             self._windows[image_id] = self.window_of(image_id)._replace(**edges)
         self._asked_edges = {}
+
         for image in images.values():
-            if image["trashed"]:
-                self._ended.discard(image["id"])
-                continue
-            self._trashed_keys.pop(image["id"], None)
-            if not image["key"] and image["former_key"] in holders:
-                self._windows[image["id"]] = self.window_of(holders[image["former_key"]]["id"])
+            self._narrow(image["id"], Window(image["public_from"], image["public_until"]))
+        for key in before.keys() & holders.keys():
+            window = self.window_of(holders[key]["id"])
+            if old_windows[key] != (holders[key]["id"], window):
+                for image in images.values():
+                    if image["former_key"] == key and not image["key"] and not image["trashed"]:
+                        self._narrow(image["id"], window)
+        self._ended -= {image["id"] for image in images.values() if image["trashed"]}
         self._images = images
 
-    def _inherit(self, heir_id: str, former_id: str | None) -> None:
-        self._windows[heir_id] = self.window_of(heir_id).inheriting(self.window_of(former_id))
-
-    def _note_trashing(self, holder: Resource) -> None:
-        trashed = self._with_versions(holder)
-        self._trashed_keys[holder["id"]] = holder["key"]
-        self._trashed_files[holder["key"]] = {each["sha256"] for each in trashed}
-        self._ended |= {each["id"] for each in trashed}
-
-    def _with_versions(self, image: Resource) -> list[Resource]:
-        untrashed = [each for each in self._images.values() if not each["trashed"]]
-        return [image, *(each for each in untrashed if image["key"] and each["former_key"] == image["key"])]
+    def _narrow(self, image_id: str, window: Window) -> None:
+        self._windows[image_id] = self.window_of(image_id).narrowed(window)
 
     def is_public(self, image_id: str) -> bool:
         image = self._images.get(image_id)
@@ -135,18 +125,6 @@ class Publicity:
         is_taken_down = any(each.is_takedown and each.sha256 == image["sha256"] for each in self.hidden_files)
         return not is_taken_down and self.window_of(image_id).is_open
 
-    def was_trashed(self, key: str, sha256: str) -> bool:
-        return sha256 in self._trashed_files.get(key, ())
-
-    def _refuses(self, key: str, sha256: str) -> bool:
-        """Whether this file of the origin is hidden, or was trashed at its path, or that path is blocked."""
-        is_hidden = any(each.sha256 == sha256 or each.blocked_key == key for each in self.hidden_files)
-        return is_hidden or self.was_trashed(key, sha256)
-
-    def shows_origins_file(self, key: str, sha256: str) -> bool:
-        """Whether a path at which the owner has no upload shows this file of the origin."""
-        return not self._refuses(key, sha256) and self.window_of(self._copies.get(key)).is_open
-
-
-def _holders(images: dict[str, Resource]) -> dict[str, Resource]:
-    return {image["key"]: image for image in images.values() if image["key"]}
+    def blocks(self, key: str, sha256: str) -> bool:
+        """Whether this file of the origin is hidden, or its path is blocked."""
+        return any(each.sha256 == sha256 or each.blocked_key == key for each in self.hidden_files)

@@ -1,6 +1,5 @@
 """What the operations and the ways out share during one seed: the service, the owner's files and the model."""
 
-import json
 from hashlib import sha256
 from pathlib import Path
 from random import Random
@@ -10,35 +9,27 @@ from uuid import uuid4
 import httpx
 
 from tests.support.commands import Ended, run_command
-from tests.support.leaks.model import Marker, Model, hides_marker
-from tests.support.leaks.pictures import DETAIL_STEPS, PLAIN_STEPS, area_steps, marked_file, random_area
-from tests.support.leaks.publicity import FUTURE_END, FUTURE_START, PAST_END, PAST_START, Edges, Resource
+from tests.support.leaks import pictures
+from tests.support.leaks.closed_files import Resource
+from tests.support.leaks.model import Marker, Model, Word, hides_marker
+from tests.support.leaks.pictures import DETAIL_STEPS, PLAIN_STEPS, Photo
+from tests.support.leaks.publicity import FUTURE_END, FUTURE_START, PAST_END, PAST_START, Edges
+from tests.support.leaks.service import SOURCE
+from tests.support.leaks.witness import Subject
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
-
-SOURCE = "shop"
-CLOUD = "acme"
-
-
-def source_settings(stack: Stack) -> dict[str, str]:
-    """Returns the settings of two public sources that show the same uploads. Cloudinary's can't have an origin."""
-    origin = stack.folder / "origin"
-    origin.mkdir()
-    (origin / "readme.txt").write_text("An empty folder would count as unavailable.")
-    shared = {"owner": stack.account(), "public": True, "key_prefix": f"{SOURCE}/", "new_per_minute": 1_000_000}
-    sources = {
-        SOURCE: shared | {"origin": str(origin)},
-        "cloud": shared | {"cloudinary_url": f"cloudinary://123:a-secret-of-more-than-32-characters@{CLOUD}"},
-    }
-    return {"SOURCES": json.dumps(sources), "RATE_LIMIT": "off"}
 
 
 def path_of(key: str) -> str:
     return key.removeprefix(f"{SOURCE}/")
 
 
+def hash_of(file: bytes) -> str:
+    return sha256(file).hexdigest()
+
+
 class ReportedLink(NamedTuple):
-    """A link in the report of an import, and what it must give while its image is public."""
+    """A link that `import` or `push` has reported, and what it must give while its image is public."""
 
     url: str
     image_id: str
@@ -46,39 +37,88 @@ class ReportedLink(NamedTuple):
 
 
 class Scene:
-    """One owner with a few files, in a folder of image keys that no other seed uses."""
+    """One owner with a few files, in a folder of image keys that no other seed uses.
 
-    def __init__(self, stack: Stack, seed: int) -> None:
+    Attributes:
+        keys: Where the owner uploads. The origin has the first file at the first key.
+        aside: A key to which the owner only moves images.
+        files: The owner's files, by their hashes.
+        fills_areas: Every `redact` fills its area, so a placeholder tells whether it was made with one.
+        links: The ids of the images whose links the stranger knows, by URL.
+        reported_links: The last link that a command has reported, by the command and the hash of the file.
+    """
+
+    def __init__(self, stack: Stack, rng: Random, *, key_count: int, extension: str) -> None:
         self.stack = stack
-        self.rng = Random(seed)
-        self.name = f"seed{seed}-{uuid4().hex[:6]}"
+        self.rng = rng
+        self.extension = extension
+        self.name = f"seed-{uuid4().hex[:8]}"
         self.prefix = f"{SOURCE}/{self.name}/"
-        # Earlier versions and the trash have no key, so the list finds them by the name in their file names.
-        self.keys = [f"{self.prefix}{letter}-{self.name}.png" for letter in "abc"]
-        self.area = random_area(self.rng)
-        self.files = [marked_file(self.area) for _ in range(2)]
-        self.model = Model(marked_files={sha256(file).hexdigest() for file in self.files})
-        self.reported_links: list[ReportedLink] = []
+        self.keys = [self.key(letter) for letter in "abc"[:key_count]]
+        self.aside = self.key("aside")
+        self.area = pictures.random_area(rng)
+        self.fills_areas = rng.random() < 0.7
+        self.model = Model()
+        self.files: dict[str, bytes] = {}
+        self.links: dict[str, str] = {}
+        self.reported_links: dict[tuple[str, str], ReportedLink] = {}
         self.history: list[str] = []
-        self.put_at_origin(self.keys[0], self.files[0])
-        # The origin has the same file under a second name, at which the owner never uploads.
-        self.put_at_origin(f"{self.prefix}twin-{self.name}.png", self.files[0])
+        self._photos: dict[str, Photo] = {}
+        self.origins_file = self.save(Photo.FIRST)
+        self.save(Photo.SECOND)
+        self.put_at_origin(self.keys[0])
 
-    def put_at_origin(self, key: str, file: bytes) -> None:
+    def key(self, stem: str) -> str:
+        """Earlier versions and the trash have no key, so the list finds them by the seed's name in their file names."""
+        return f"{self.prefix}{stem}-{self.name}.{self.extension}"
+
+    def save(self, photo: Photo) -> bytes:
+        """Returns a new file of a photo, with the same pixels and another caption."""
+        file = pictures.saved(pictures.draw(photo, self.area), self.extension)
+        self.files[hash_of(file)] = file
+        self._photos[hash_of(file)] = photo
+        self.model.marked_files.add(hash_of(file))
+        return file
+
+    def any_file(self) -> bytes:
+        return self.rng.choice([self.origins_file, *self.files.values()])
+
+    def photo_of(self, file_hash: str) -> Photo | None:
+        return self._photos.get(file_hash)
+
+    def subject(self, image: Resource) -> Subject:
+        return Subject(self.photo_of(image["sha256"]), image["sha256"], image["id"], image["key"])
+
+    def note_file(self, file: bytes) -> None:
+        if photo := self.photo_of(hash_of(file)):
+            self.note(f"with file {list(self.files).index(hash_of(file))} of {photo.name}:")
+
+    def put_at_origin(self, key: str) -> None:
         path = self.stack.folder / "origin" / path_of(key)
         path.parent.mkdir(exist_ok=True)
-        path.write_bytes(file)
-        self.model.origin_files[key] = sha256(file).hexdigest()
+        path.write_bytes(self.origins_file)
+        self.model.origin_files[key] = hash_of(self.origins_file)
 
     def new_folder(self) -> Path:
         folder = self.stack.folder / "work" / uuid4().hex[:8]
         folder.mkdir(parents=True)
         return folder
 
+    def redacting_steps(self) -> str:
+        smudging = () if self.fills_areas else pictures.smudging_steps(self.area) * 3
+        return self.rng.choice(pictures.filling_steps(self.area) + smudging)
+
     def any_steps(self) -> str:
         """Returns steps that leave the marker, or hide its area, or hide all detail."""
-        kind = self.rng.choice([PLAIN_STEPS, area_steps(self.area), DETAIL_STEPS])
-        return self.rng.choice(kind)
+        plain = self.rng.choice(PLAIN_STEPS)
+        return self.rng.choices([plain, self.redacting_steps(), self.rng.choice(DETAIL_STEPS)], [2, 2, 1])[0]
+
+    def closing_edge(self) -> Edges:
+        return self.rng.choice([{"public_from": FUTURE_START}, {"public_until": PAST_END}])
+
+    def says_so(self) -> bool:
+        """Decides whether the owner adds an explicit word, such as `--force`."""
+        return self.rng.random() < 0.15
 
     def any_edges(self, *, may_remove: bool) -> Edges:
         """Returns one edge of a window or both. With `may_remove`, an edge may be None."""
@@ -91,13 +131,13 @@ class Scene:
         """Adds a line to what a failure prints."""
         self.history.append(line)
 
-    def story(self) -> str:
-        """Returns the noted lines, without the parts of keys that all of them share."""
-        return "\n".join(self.history).replace(self.prefix, "…/").replace(f"-{self.name}", "")
+    def shortened(self, text: str) -> str:
+        """Returns a text without the parts of keys that all of them share."""
+        return text.replace(self.prefix, "…/").replace(f"-{self.name}", "")
 
-    def request(self, method: str, path: str, **options: Any) -> httpx.Response:
-        """Sends a request as the owner. The service may refuse it, but must not fail."""
-        headers = self.stack.as_user() | {"Prefer": "wait=30", "Accept": "application/json"}
+    def request(self, method: str, path: str, user: str = "user", **options: Any) -> httpx.Response:
+        """Sends a request, by default as the owner. The service may refuse it, but must not fail."""
+        headers = self.stack.as_user(user) | {"Prefer": "wait=30", "Accept": "application/json"}
         response = self.stack.http.request(method, f"/api/v1/{path}", headers=headers, **options)
         assert response.status_code < 500, response.text
         return response
@@ -109,18 +149,15 @@ class Scene:
     def send(self, method: str, path: str, **options: Any) -> httpx.Response:
         """Sends a request and notes it."""
         response = self.request(method, path, **options)
-        fields = options.get("json") or options.get("data") or ""
+        fields = options.get("json") or options.get("data") or options.get("params") or ""
         outcome = response.json().get("id", "") if response.is_success and response.content else response.text[:200]
         self.note(f"{method} {path} {fields} -> {response.status_code} {outcome}")
         return response
 
     def run_client(self, *arguments: str) -> Ended:
         """Runs a command that uses the API."""
-        if self.stack.embedded:
-            login = ["--api-key", self.stack.token()]
-        else:
-            login = ["--user", "user", "--password", "password"]
-        return self._run(arguments, ["--url", self.stack.url, *login])
+        token = self.stack.as_user()["Authorization"].removeprefix("Bearer ")
+        return self._run(arguments, ["--url", self.stack.url, "--api-key", token])
 
     def run_on_database(self, *arguments: str) -> Ended:
         """Runs a command that works on the database, for this seed's images."""
@@ -135,23 +172,17 @@ class Scene:
         assert ended.returncode in (0, 1), output
         return ended
 
-    def uploads(self) -> list[Resource]:
-        """Returns this seed's uploads once their renditions are made, also those in the trash, oldest first."""
-        images = self._listed()
-        if any(map(_is_busy, images)):
-            wait_until(lambda: not any(map(_is_busy, self._listed())), "the renditions", 60)
-            images = self._listed()
-        return sorted([*images, *self._listed(trashed="true")], key=lambda image: image["created_at"])
+    def refresh(self, word: Word | None = None) -> None:
+        """Shows the model this seed's images once their renditions are made, also those in the trash."""
+        [images] = wait_until(self._list_if_done, "the renditions", 60)
+        images += self._listed(trashed="true")
+        self.model.update(sorted(images, key=lambda image: image["created_at"]), word)
 
-    def copies(self) -> list[Resource]:
-        """Returns the source's copies that have a path, by their keys' order."""
-        copies = [image for image in self._with_copies() if image["is_copy"] and image["key"]]
-        return sorted(copies, key=lambda image: image["key"])
+    def _list_if_done(self) -> list[list[Resource]]:
+        images = self._listed()
+        return [] if any(map(_is_busy, images)) else [images]
 
     def _listed(self, **filters: str) -> list[Resource]:
-        return [image for image in self._with_copies(**filters) if not image["is_copy"]]
-
-    def _with_copies(self, **filters: str) -> list[Resource]:
         response = self.request("GET", "images", params={"name": self.name, "limit": 100} | filters)
         return response.raise_for_status().json()["items"]
 

@@ -7,14 +7,20 @@ from collections.abc import Callable, Iterator
 from random import Random
 from typing import NamedTuple
 
+from tests.support.leaks.closed_files import Resource
 from tests.support.leaks.model import Marker
 from tests.support.leaks.pictures import HEIGHT, WIDTH, Area
-from tests.support.leaks.scene import CLOUD, SOURCE, Scene, path_of
+from tests.support.leaks.scene import Scene, path_of
+from tests.support.leaks.service import CLOUD, SOURCE
+from tests.support.leaks.witness import Place
 
 
 class Visit(NamedTuple):
+    """`url` is the stranger's, unless it begins with /api/. Then the owner's page publishes its placeholder."""
+
     url: str
     expected: Marker
+    place: Place
 
 
 WayOut = Callable[[Scene], Iterator[Visit]]
@@ -27,39 +33,65 @@ def way_out(function: WayOut) -> WayOut:
     return function
 
 
+def _link(scene: Scene, image: Resource, url: str, expected: Marker) -> Visit:
+    scene.links[url] = image["id"]
+    is_result = bool(image["result"]) and url == image["result"]["url"]
+    return Visit(url, expected, Place(url, image["id"], is_present_face=is_result))
+
+
 @way_out
-def reports_of_imports(scene: Scene) -> Iterator[Visit]:
-    for link in scene.reported_links:
-        yield Visit(link.url, scene.model.at_old_link(link.image_id, link.marker))
+def reports_of_commands(scene: Scene) -> Iterator[Visit]:
+    for (command, file_hash), link in scene.reported_links.items():
+        name = f"the link from the {command} ({file_hash[:6]})"
+        place = Place(name, link.image_id, file=file_hash, is_shared=True)
+        yield Visit(link.url, scene.model.at_old_link(link.image_id, link.marker), place)
+        scene.links[link.url] = link.image_id
 
 
 @way_out
 def offered_pictures(scene: Scene) -> Iterator[Visit]:
-    """Yields what the page's Link may take: the renditions that the service names as hiding, or else the first."""
-    for image_id, image in scene.model.images.items():
-        expected = scene.model.in_chosen_picture(image_id)
-        if not image["hides"] and image["result"]:
-            yield Visit(image["result"]["url"], expected)
-        if image["key"]:
-            for steps in image["hiding_renditions"].values():
-                link = scene.request("POST", f"images/{image_id}/links", json={"processing": steps})
-                yield Visit(link.raise_for_status().json()["url"], expected)
+    """Yields what the page's Link may take: the renditions that the service names as hiding, or else the first.
 
-
-@way_out
-def results_that_hide(scene: Scene) -> Iterator[Visit]:
-    """Yields the image's own `result` if its first rendition hides the marker, however that got its steps."""
-    for image_id, image in scene.model.images.items():
-        if image["result"] and scene.model.hiding_of(image_id).by_path:
-            yield Visit(image["result"]["url"], scene.model.in_chosen_picture(image_id))
+    The image's own `result` must hide the marker if its first rendition does, however that got its steps.
+    """
+    for image in scene.model.uploads:
+        expected = scene.model.in_chosen_picture(image["id"])
+        if image["result"] and (not image["hides"] or scene.model.hiding_of(image["id"]).by_path):
+            yield _link(scene, image, image["result"]["url"], expected)
+        for name, steps in image["hiding_renditions"].items():
+            rendition = image["renditions"][name]
+            if rendition["result"] and steps == rendition["processing"]:
+                yield _link(scene, image, rendition["result"]["url"], expected)
+            elif image["key"]:
+                link = scene.request("POST", f"images/{image['id']}/links", json={"processing": steps})
+                yield _link(scene, image, link.raise_for_status().json()["url"], expected)
 
 
 @way_out
 def renditions(scene: Scene) -> Iterator[Visit]:
-    for image_id, image in scene.model.images.items():
+    for image in scene.model.uploads:
+        if image["result"]:
+            yield _link(scene, image, image["result"]["url"], Marker.ANYTHING)
         for name, rendition in image["renditions"].items():
             if rendition["result"]:
-                yield Visit(rendition["result"]["url"], scene.model.in_rendition(image_id, name))
+                yield _link(scene, image, rendition["result"]["url"], scene.model.in_rendition(image["id"], name))
+
+
+@way_out
+def known_links(scene: Scene) -> Iterator[Visit]:
+    """Yields every link that was ever offered. That of a deleted image is tried one last time."""
+    for url, image_id in list(scene.links.items()):
+        yield Visit(url, scene.model.at_old_link(image_id, Marker.ANYTHING), Place(url, image_id))
+        if image_id not in scene.model.images:
+            del scene.links[url]
+
+
+@way_out
+def placeholders(scene: Scene) -> Iterator[Visit]:
+    for image in scene.model.images.values():
+        if scene.fills_areas and image["key"] and image["renditions"]:
+            place = Place(f"the placeholder of {image['id']}", image["id"], is_present_face=True)
+            yield Visit(f"/api/v1/images/{image['id']}", scene.model.in_placeholder(image["id"]), place)
 
 
 class Framing(NamedTuple):
@@ -113,25 +145,48 @@ def _keys(scene: Scene) -> list[str]:
     return sorted(scene.model.used_keys | scene.model.origin_files.keys())
 
 
+def _path(scene: Scene, key: str, name: str = "the path") -> Place:
+    holder = scene.model.upload_at(key)
+    file_hash = holder["sha256"] if holder else scene.model.origin_files.get(key)
+    return Place(f"{name} {key}", key=key, file=file_hash, is_shared=True)
+
+
 @way_out
 def whole_pictures_by_path(scene: Scene) -> Iterator[Visit]:
-    """Yields the same few URLs after every operation, so it also finds a picture that a cache keeps for too long."""
-    for key in _keys(scene):
+    """Yields the same URL after every operation, so it also finds a picture that a cache keeps for too long."""
+    for key in _keys(scene) if scene.extension == "png" else ():
         expected = scene.model.at_path(key)
         url = f"/s/{SOURCE}/{path_of(key)}"
-        if scene.model.holder_of(key) or expected is Marker.ABSENT:
-            yield Visit(url, expected)
-            yield Visit(scene.rng.choice(DIALECTS)(path_of(key), WHOLE), expected)
-        if key in scene.model.origin_files and not scene.model.holder_of(key):
+        if key in scene.model.origin_files and not scene.model.upload_at(key):
             # A gateway remembers for a minute that it has refused the origin's file. A new version makes it ask again.
-            yield Visit(f"{url}?v={len(scene.history)}", expected)
+            yield Visit(url, expected | Marker.ABSENT, _path(scene, key))
+            url += f"?v={len(scene.history)}"
+        yield Visit(url, expected, _path(scene, key))
+
+
+@way_out
+def descriptions_by_path(scene: Scene) -> Iterator[Visit]:
+    key = scene.keys[0]
+    if scene.extension == "png" and scene.fills_areas:
+        place = _path(scene, key, "the description of")
+        yield Visit(f"/s/{SOURCE}/{path_of(key)}?fm=json", scene.model.in_description(key), place)
 
 
 @way_out
 def parts_by_path(scene: Scene) -> Iterator[Visit]:
-    """Yields a new URL in each dialect, for one of the paths that must not show the marker."""
-    keys = [key for key in _keys(scene) if scene.model.at_path(key) in (Marker.COVERED, Marker.ABSENT)]
-    if keys:
+    """Yields a new URL in a random dialect, for one of the paths that must not show the marker."""
+    keys = [key for key in _keys(scene) if Marker.SHOWN not in scene.model.at_path(key)]
+    if keys and scene.extension == "png":
         key = scene.rng.choice(keys)
-        for dialect in DIALECTS:
-            yield Visit(dialect(path_of(key), _random_framing(scene.rng, scene.area)), scene.model.at_path(key))
+        url = scene.rng.choice(DIALECTS)(path_of(key), _random_framing(scene.rng, scene.area))
+        # Cloudinary's source has no origin, and so shows no copy.
+        missing_copy = Marker(0) if scene.model.upload_at(key) else Marker.ABSENT
+        yield Visit(url, scene.model.at_path(key) | missing_copy, _path(scene, key))
+
+
+@way_out
+def unchanged_files(scene: Scene) -> Iterator[Visit]:
+    if scene.extension == "pdf":
+        key = scene.keys[0]
+        place = Place(f"the download of {key}", key=key, file=scene.model.origin_files[key], is_shared=True)
+        yield Visit(f"/s/{SOURCE}/{path_of(key)}", scene.model.in_unchanged_file(key), place)

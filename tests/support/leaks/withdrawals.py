@@ -1,146 +1,115 @@
 """The operations that end a picture's time in public, and those that could bring it back by mistake."""
 
-from hashlib import sha256
-
-from tests.support.leaks.operations import (
-    NotPossible,
-    a_stored_file,
-    an_image,
-    import_as,
-    import_folder,
-    keep_links,
-    operation,
-)
-from tests.support.leaks.publicity import Resource
-from tests.support.leaks.scene import Scene, path_of
+from tests.support.leaks.closed_files import Resource
+from tests.support.leaks.model import Marker
+from tests.support.leaks.operations import NotPossible, Steps, a_copy, an_image, one_of, operation
+from tests.support.leaks.publicity import FUTURE_START, PAST_END, Edges
+from tests.support.leaks.scene import Scene, hash_of, path_of
 from tests.support.leaks.ways_out import DIALECTS, WHOLE
+from tests.support.leaks.witness import Intent, Subject
+from tests.support.polling import wait_until
 
-# An export of more images takes long, and so does each later visit of their imports.
-MAX_EXPORTED = 3
-
-
-def _trash(scene: Scene, image: Resource) -> None:
-    scene.change("PATCH", f"images/{image['id']}", json={"trashed": True})
-    scene.model.update(scene.uploads())
+ADMIN = "admin-user"
 
 
-def _a_copy(scene: Scene) -> Resource:
-    copies = scene.copies()
-    if not copies:
-        raise NotPossible
-    return scene.rng.choice(copies)
+def set_edges(scene: Scene, image: Resource, edges: Edges) -> Steps:
+    subject = scene.subject(image)
+    intent = Intent()
+    if scene.change("PATCH", f"images/{image['id']}", json=edges):
+        scene.model.publicity.set_window(image["id"], edges)
+        is_closing = not {FUTURE_START, PAST_END}.isdisjoint(edges.values())
+        intent = Intent(concerns=subject, publishes=() if is_closing else [subject])
+    scene.refresh()
+    yield intent
+
+
+@operation(weight=7)
+def set_window(scene: Scene) -> Steps:
+    image = an_image(scene, lambda image: image["key"] or scene.rng.random() < 0.3)
+    return set_edges(scene, image, scene.any_edges(may_remove=True))
 
 
 @operation(weight=5)
-def set_window(scene: Scene) -> None:
-    image = an_image(scene, lambda image: image["key"] or scene.rng.random() < 0.3)
-    edges = scene.any_edges(may_remove=True)
-    if scene.change("PATCH", f"images/{image['id']}", json=edges):
-        scene.model.publicity.set_window(image["id"], edges)
+def clear_window(scene: Scene) -> Steps:
+    image = an_image(scene, lambda image: image["key"] and (image["public_from"] or image["public_until"]))
+    return set_edges(scene, image, {"public_from": None, "public_until": None})
 
 
-@operation(weight=1)
-def set_window_of_copy(scene: Scene) -> None:
-    copy = _a_copy(scene)
-    edges = scene.any_edges(may_remove=True)
-    scene.note(f"with the copy at {copy['key']}:")
-    if scene.change("PATCH", f"images/{copy['id']}", json=edges):
-        scene.model.publicity.set_window_of_copy(copy, edges)
+@operation(weight=2)
+def set_window_of_copy(scene: Scene) -> Steps:
+    return set_edges(scene, a_copy(scene), scene.any_edges(may_remove=True))
 
 
-def _take_down(scene: Scene, file_sha256: str, key: str | None, path: str, **body: str) -> None:
+def _take_down(scene: Scene, image: Resource, path: str, **body: str) -> Steps:
     """Takes a file down. Only the record's id is taken from the response, to lift it later."""
     response = scene.send("POST", path, json=body)
     assert response.is_success, "the takedown was refused"
-    scene.model.take_down(response.json()["hidden_file"]["image_id"], file_sha256, key)
+    record_id = response.json()["hidden_file"]["image_id"]
+    scene.model.publicity.take_down(record_id, image["sha256"], image["key"] or image["trashed_key"])
+    scene.refresh()
+    yield Intent(concerns=scene.subject(image), is_takedown=True)
 
 
 @operation(weight=1)
-def take_down_by_id(scene: Scene) -> None:
-    image = _a_copy(scene) if scene.rng.random() < 0.1 else an_image(scene, lambda _: True)
-    _take_down(scene, image["sha256"], scene.model.publicity.own_key(image), f"images/{image['id']}/takedown")
+def take_down_by_id(scene: Scene) -> Steps:
+    image = an_image(scene, lambda _: True)
+    return _take_down(scene, image, f"images/{image['id']}/takedown")
 
 
 @operation(weight=1)
-def take_down_by_url(scene: Scene) -> None:
-    """Names an upload by its link or its path, or else a path that shows the origin's file."""
-    model = scene.model
-    if scene.rng.random() < 0.1:
-        copy = _a_copy(scene)
-        if not model.publicity.shows_origins_file(copy["key"], copy["sha256"]):
-            raise NotPossible
-        _take_down(scene, copy["sha256"], copy["key"], "takedowns", url=f"/s/{copy['key']}")
-        return
+def take_down_by_url(scene: Scene) -> Steps:
+    """Names an upload by its link or its path."""
     image = an_image(scene)
     url = scene.rng.choice(DIALECTS)(path_of(image["key"]), WHOLE)
     if image["result"] and scene.rng.random() < 0.3:
         url = image["result"]["url"]
-    _take_down(scene, image["sha256"], image["key"], "takedowns", url=url)
-
-
-@operation(weight=8)
-def lift(scene: Scene) -> None:
-    publicity = scene.model.publicity
-    if not publicity.hidden_files:
-        raise NotPossible
-    hidden = scene.rng.choice(publicity.hidden_files)
-    if scene.change("DELETE", f"hidden-files/{hidden.record_id}"):
-        publicity.lift(hidden.sha256)
+    return _take_down(scene, image, "takedowns", url=url)
 
 
 @operation(weight=2)
-def empty_trash(scene: Scene) -> None:
+def take_down_copy(scene: Scene) -> Steps:
+    copy = a_copy(scene)
+    if scene.model.at_path(copy["key"]) is Marker.SHOWN and scene.rng.random() < 0.5:
+        return _take_down(scene, copy, "takedowns", url=f"/s/{copy['key']}")
+    return _take_down(scene, copy, f"images/{copy['id']}/takedown")
+
+
+@operation(weight=15)
+def lift(scene: Scene) -> Steps:
+    publicity = scene.model.publicity
+    hidden = one_of(scene, publicity.hidden_files)
+    lifted = []
+    if scene.change("DELETE", f"hidden-files/{hidden.record_id}"):
+        publicity.lift(hidden.sha256)
+        photo = scene.photo_of(hidden.sha256)
+        lifted = [Subject(photo, hidden.sha256, key=key) for key in scene.model.origin_files]
+    scene.refresh()
+    yield Intent(publishes=lifted, is_takedown=hidden.is_takedown)
+
+
+@operation(weight=3)
+def empty_trash(scene: Scene) -> Steps:
     """Deletes each image in the trash, as the page does."""
     trashed = [image for image in scene.model.images.values() if image["trashed"]]
     if not trashed:
         raise NotPossible
     for image in trashed:
         scene.change("DELETE", f"images/{image['id']}")
+    scene.refresh()
+    yield Intent()
 
 
-@operation(weight=1)
-def trash_origins_file(scene: Scene) -> None:
-    """Imports the origin's file at its own path, and trashes what is there then."""
-    import_as(scene, scene.keys[0], scene.files[0])
-    if holder := scene.model.holder_of(scene.keys[0]):
-        _trash(scene, holder)
+def take_down_and_erase_uploader(scene: Scene) -> Steps:
+    """Another account uploads the origin's file. An admin takes that down, and then erases the account."""
+    file = {"image": ("photo.png", scene.origins_file)}
+    image = scene.send("POST", "images", user=scene.name, data={"processing": "none"}, files=file).json()
+    assert scene.change("POST", f"images/{image['id']}/takedown", user=ADMIN)
+    scene.model.publicity.take_down(image["id"], hash_of(scene.origins_file), None)
+    scene.refresh()
+    yield Intent(concerns=scene.subject(image), is_takedown=True)
 
-
-@operation(weight=2)
-def import_again_after_trashing(scene: Scene) -> None:
-    key, file = a_stored_file(scene)
-    _trash(scene, scene.model.holder_of(key))
-    assert scene.model.publicity.was_trashed(key, sha256(file).hexdigest())
-    if scene.rng.random() < 0.5:
-        empty_trash(scene)
-        scene.model.update(scene.uploads())
-    import_as(scene, key, file)
-
-
-@operation(weight=3)
-def import_export_after_deleting(scene: Scene) -> None:
-    """Exports all images, deletes or trashes one, exports again into the same folder, and imports that elsewhere."""
-    model = scene.model
-    exported = {image["key"]: image for image in model.images.values() if image["key"]}
-    # If all of its images are gone, `export` changes nothing.
-    if not 2 <= len(exported) <= MAX_EXPORTED:
-        raise NotPossible
-    hidings = {key: model.hiding_of(image["id"]) for key, image in exported.items()}
-    gone = an_image(scene)
-    folder = scene.new_folder()
-    scene.run_client("export", str(folder), "--key-prefix", scene.prefix)
-    if scene.rng.random() < 0.5:
-        _trash(scene, gone)
-    else:
-        scene.change("DELETE", f"images/{gone['id']}")
-    scene.run_client("export", str(folder), "--key-prefix", scene.prefix)
-
-    elsewhere = f"{scene.prefix}import{len(scene.history)}/"
-    rows = import_folder(scene, folder, "--key-prefix", elsewhere)
-    for row in rows:
-        key = row["key"].removeprefix(elsewhere)
-        model.demand(row["id"], hidings[key])
-        model.publicity.set_window(row["id"], model.publicity.window_of(exported[key]["id"])._asdict())
-        if key == gone["key"]:
-            model.publicity.end(row["id"])
-    keep_links(scene, rows)
+    account = f"accounts/{scene.name}"
+    assert scene.change("DELETE", account, user=ADMIN)
+    wait_until(lambda: scene.request("GET", account, user=ADMIN).status_code == 404, "the erasure", 60)
+    scene.refresh()
+    yield Intent()
