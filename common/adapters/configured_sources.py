@@ -5,7 +5,7 @@ See SourceList in common/ports/source_list.py.
 
 from collections.abc import Iterable
 
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.sources.source import Source, SourcePath, path_of_copy
 
 
@@ -22,5 +22,5 @@ class ConfiguredSources:
     def covering(self, key: str) -> list[Source]:
         return [source for source in self._sources if key.startswith(source.key_prefix)]
 
-    def path_of_copy(self, upload: Upload) -> SourcePath | None:
+    def path_of_copy(self, upload: KeyedOriginal) -> SourcePath | None:
         return path_of_copy(self._sources, upload)

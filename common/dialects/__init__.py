@@ -97,7 +97,7 @@ class Original:
         return cls.of_file(image, image.standing.bindings, orientation)
 
     @classmethod
-    def of_file(cls, upload: Upload, bindings: tuple[Binding, ...] = (), orientation: int = 1) -> Self:
+    def of_file(cls, upload: Upload | Viewed, bindings: tuple[Binding, ...] = (), orientation: int = 1) -> Self:
         """Returns the original for a question about sizes or formats. By default, it hides nothing."""
         return cls(
             Format(upload.content_type),

@@ -22,7 +22,7 @@ from common.dialects.svg_output import CLEANED, only_scales, rasterized
 from common.dialects.unsigned_sizes import bounded, within_sizes
 from common.dialects.upload_hiding import with_upload_detail_hidden, with_upload_parts_hidden
 from common.dialects.watermarks import with_marks
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.processings.focus import at_focus
 from common.domain.processings.largest_animation import url_names_exact_size
 from common.domain.processings.largest_still import is_very_large
@@ -98,7 +98,7 @@ class ParsedRequest:
         """The request without its file. It has the same `processing`, and URLs with equal options share it."""
         return _without_file(self.source, self.options, self.mark_paths, self.lifts, is_signed=self.is_signed)
 
-    def processing(self, original: Original, mark_images: tuple[Upload, ...] = ()) -> Processing:
+    def processing(self, original: Original, mark_images: tuple[KeyedOriginal, ...] = ()) -> Processing:
         """Returns the canonical processing for this picture. `mark_images` are the images at `mark_paths`.
 
         Raises InvalidProcessing, InvalidParameter and InvalidLink.
@@ -153,7 +153,7 @@ class ParsedRequest:
         return bounded(requested, original, source.widths, source.unsigned, enlarges=options.enlarges)
 
     def _with_protections(
-        self, requested: Processing, view: View, original: Original, mark_images: tuple[Upload, ...]
+        self, requested: Processing, view: View, original: Original, mark_images: tuple[KeyedOriginal, ...]
     ) -> Processing:
         """Hides what the view says, and adds the source's stamps and the URL's watermarks."""
         # Each of these puts its steps in front. Areas go before any blur, which would carry a secret beyond its area.
@@ -192,7 +192,7 @@ class ParsedRequest:
             steps = with_protective_watermarks(protections, steps, original.size)
         return steps
 
-    def _add_marks(self, steps: list[Step], original: Original, mark_images: tuple[Upload, ...]) -> list[Step]:
+    def _add_marks(self, steps: list[Step], original: Original, mark_images: tuple[KeyedOriginal, ...]) -> list[Step]:
         """Adds the watermarks that the options name by address."""
         marks = list(zip_longest(self.options.marks, mark_images))
         is_unprotected = not (self.source.defaults or self.source.is_protected)
@@ -206,7 +206,7 @@ class ParsedRequest:
             steps = with_lasting_mark(steps, mark.step(image), mark_size, original.size)
         return steps
 
-    def _hide_faces_in_marks(self, steps: list[Step], mark_images: tuple[Upload, ...]) -> list[Step]:
+    def _hide_faces_in_marks(self, steps: list[Step], mark_images: tuple[KeyedOriginal, ...]) -> list[Step]:
         """Hides the faces in each watermark whose own source hides faces."""
         sources = {image.id: path.source for image, path in zip(mark_images, self.mark_paths, strict=False)}
         result = []

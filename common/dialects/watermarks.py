@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from uuid import NAMESPACE_URL, uuid5
 
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.sources.source import Source, SourcePath, path_in
 from common.domain.sources.source_addresses import locate
 from common.domain.steps import Step, Watermark
@@ -48,7 +48,7 @@ class Mark:
         mark_id = uuid5(NAMESPACE_URL, self.address)
         return Watermark(image_id=mark_id, placement=self.placement, opacity=Decimal(f"{self.opacity:.3f}"))
 
-    def step(self, image: Upload | None, dpr: float = 1) -> Watermark:
+    def step(self, image: KeyedOriginal | None, dpr: float = 1) -> Watermark:
         """Returns the step that draws this image. Without an image, the step can be checked but not rendered."""
         if image is None:
             return self.placeholder_step
@@ -83,7 +83,7 @@ def _locate_address(address: str, sources: Collection[Source]) -> SourcePath:
 
 
 def with_marks(
-    dialect_steps: Sequence[Step], marks: Sequence[tuple[Mark, Upload | None]], original_size: Size
+    dialect_steps: Sequence[Step], marks: Sequence[tuple[Mark, KeyedOriginal | None]], original_size: Size
 ) -> list[Step]:
     """Adds a step for each watermark, in the place of its placeholder step or else at the end."""
     steps = [*dialect_steps]

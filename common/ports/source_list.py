@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.sources.source import Source, SourcePath
 
 
@@ -17,5 +17,5 @@ class SourceList(Protocol):
     def covering(self, key: str) -> list[Source]:
         """Returns the sources whose key prefix the image key begins with."""
 
-    def path_of_copy(self, upload: Upload) -> SourcePath | None:
+    def path_of_copy(self, upload: KeyedOriginal) -> SourcePath | None:
         """Returns the source and path of the file that a copy stands for, or None if no source has it."""

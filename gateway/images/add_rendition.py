@@ -21,6 +21,7 @@ from common.domain.processings.processing import Processing, parse
 from common.domain.processings.shape import Shape
 from common.domain.processings.size_limits import check_size
 from common.domain.steps import Watermark
+from common.domain.visibility.viewers import Viewed
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, TooManyRenditions
 from common.formats import Format, Limits, Size
 from common.ports import Ports
@@ -152,7 +153,7 @@ async def check_with_marks(ports: Ports, upload: Original, steps: Processing, po
 
 
 def further_rendition(
-    upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy
+    upload: Upload | Viewed, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy
 ) -> Job:
     """Returns the new job of a further rendition.
 

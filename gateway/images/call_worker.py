@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from common.domain.accounts.payer import Payer
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.images.rendition import Failure
 from common.domain.jobs.job import Check, Lane
 from common.domain.processings.processing import Processing, parse
@@ -104,7 +104,7 @@ async def render_on_worker(
     ports: Ports,
     limits: WorkLimits,
     call: WorkerCall,
-    image: Upload,
+    image: KeyedOriginal,
     steps: Processing,
     policy: RenditionPolicy | None,
     *,
@@ -166,7 +166,7 @@ async def render_on_worker(
 
 
 async def read_on_worker(
-    ports: Ports, limits: WorkLimits, call: WorkerCall, image: Upload, content: bytes | Path | None = None
+    ports: Ports, limits: WorkLimits, call: WorkerCall, image: KeyedOriginal, content: bytes | Path | None = None
 ) -> Failure | None:
     """Has a worker decode the whole file, and returns the failure if it can't.
 
@@ -177,13 +177,13 @@ async def read_on_worker(
 
 
 async def measure_on_worker(
-    ports: Ports, limits: WorkLimits, call: WorkerCall, pdf: Upload | bytes | Path, page: int = 1
+    ports: Ports, limits: WorkLimits, call: WorkerCall, pdf: KeyedOriginal | bytes | Path, page: int = 1
 ) -> MeasureReply:
     """Has a worker measure a PDF's page.
 
     Raises Unavailable, and what `located_original` does.
     """
-    located = located_original(ports, pdf) if isinstance(pdf, Upload) else nullcontext(pdf)
+    located = located_original(ports, pdf) if isinstance(pdf, KeyedOriginal) else nullcontext(pdf)
     async with _in_slot(ports, limits, call) as if_passed_on, located as original:
         request = MeasureRequest(lane=call.lane, original=original, page=page, if_passed_on=if_passed_on)
         reply = await ports.renders.call(request)
@@ -192,7 +192,12 @@ async def measure_on_worker(
 
 
 async def _admit(
-    ports: Ports, call: WorkerCall, image: Upload, steps: Processing, policy: RenditionPolicy, marks: list[Viewed]
+    ports: Ports,
+    call: WorkerCall,
+    image: KeyedOriginal,
+    steps: Processing,
+    policy: RenditionPolicy,
+    marks: list[Viewed],
 ) -> None:
     """Checks that the policy allows the picture and that the disk has room, and then pays its estimated cost."""
     size_bytes = expected_bytes_of(image, steps, policy, sizes_of(marks))

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 from uuid import UUID
 
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal, Original
 from common.domain.processings.cost import MarkSizes
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Watermark
@@ -63,7 +63,7 @@ async def closed_marks(ports: Ports, owner: str, mark_ids: Iterable[UUID]) -> fr
     return frozenset(closed)
 
 
-def sizes_of(marks: Iterable[Upload]) -> MarkSizes:
+def sizes_of(marks: Iterable[Original]) -> MarkSizes:
     """Returns the sizes that count for a render's cost.
 
     An SVG is drawn only as large as it is needed.
@@ -78,7 +78,7 @@ async def keep_marks(ports: Ports, owner: str, processings: Iterable[Processing]
             await keep_mark(ports, mark)
 
 
-async def keep_mark(ports: Ports, mark: Upload) -> None:
+async def keep_mark(ports: Ports, mark: KeyedOriginal) -> None:
     """Makes a copy durable and pins it, so that no 404 or eviction deletes it.
 
     Raises what `keep_original` does.

@@ -16,7 +16,7 @@ from uuid import UUID
 
 from common.domain.images import key_moves
 from common.domain.images.change import Change
-from common.domain.images.image import Image, Original, RawObject, Upload
+from common.domain.images.image import Image, KeyedOriginal, Original, RawObject
 from common.domain.images.key_state import Awaits
 from common.domain.sources.source import DIGEST_MARK, SourcePath
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
@@ -59,7 +59,7 @@ async def needs_decode_check(ports: Ports, image: Image, change: Change) -> bool
 
 
 @asynccontextmanager
-async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[bytes | Path | RawObject]:
+async def located_original(ports: Ports, upload: KeyedOriginal) -> AsyncIterator[bytes | Path | RawObject]:
     """Yields where an image's file is: in memory while it is being stored, in its folder, or else in the store.
 
     Raises FileLost if the folder's file is gone or has other bytes. Raises OriginFailed if the folder is unavailable,
@@ -89,7 +89,7 @@ async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[bytes 
         yield file.path if file else upload.raw_object
 
 
-async def read_start(ports: Ports, upload: Upload, count: int) -> bytes:
+async def read_start(ports: Ports, upload: KeyedOriginal, count: int) -> bytes:
     """Returns the first bytes of an image's file.
 
     Raises FileLost, and what `located_original` does.
@@ -108,7 +108,7 @@ async def read_start(ports: Ports, upload: Upload, count: int) -> bytes:
     return (await _fetch_again(ports, upload))[:count]
 
 
-async def prepare_download(ports: Ports, upload: Upload) -> bool:
+async def prepare_download(ports: Ports, upload: KeyedOriginal) -> bool:
     """Returns whether the file is to be sent with `opened_in_folder`.
 
     Otherwise it is in the store afterwards.
@@ -126,7 +126,7 @@ async def prepare_download(ports: Ports, upload: Upload) -> bool:
 
 
 @asynccontextmanager
-async def opened_in_folder(ports: Ports, copy: Upload, part: range) -> AsyncIterator[Blob]:
+async def opened_in_folder(ports: Ports, copy: KeyedOriginal, part: range) -> AsyncIterator[Blob]:
     """Checks the hash of a folder's file, and opens a part of it.
 
     Raises what `keep_original` does.
@@ -152,7 +152,7 @@ async def opened_in_folder(ports: Ports, copy: Upload, part: range) -> AsyncIter
 
 
 @asynccontextmanager
-async def _in_folder(ports: Ports, copy: Upload) -> AsyncIterator[Path]:
+async def _in_folder(ports: Ports, copy: KeyedOriginal) -> AsyncIterator[Path]:
     """Yields the file of a copy that isn't whole in the store.
 
     Discards the copy after FileLost, also from the block.
@@ -167,7 +167,7 @@ async def _in_folder(ports: Ports, copy: Upload) -> AsyncIterator[Path]:
         raise
 
 
-async def keep_original(ports: Ports, upload: Upload) -> None:
+async def keep_original(ports: Ports, upload: KeyedOriginal) -> None:
     """Makes a copy's original durable.
 
     Fetches it if the store lacks it. Makes no call for an upload.
@@ -197,7 +197,7 @@ async def is_stored(ports: Ports, upload: Original) -> bool:
     return head.size_bytes == upload.size_bytes
 
 
-async def _is_whole(ports: Ports, copy: Upload) -> bool:
+async def _is_whole(ports: Ports, copy: KeyedOriginal) -> bool:
     """Reads the file only until pinning has made it durable.
 
     Before, a power loss may have left zeros anywhere.
@@ -207,7 +207,7 @@ async def _is_whole(ports: Ports, copy: Upload) -> bool:
     return await ports.keys.is_pinned(copy.id) or await matches_checksum(ports, copy)
 
 
-async def _fetch_again(ports: Ports, copy: Upload) -> bytes:
+async def _fetch_again(ports: Ports, copy: KeyedOriginal) -> bytes:
     """Stores and returns the origin's file, if it still has the copy's bytes."""
     source_path = ports.sources.path_of_copy(copy)
     if source_path is None and DIGEST_MARK not in (copy.key or ""):

@@ -6,11 +6,12 @@ from functools import lru_cache
 from common.dialects import Original
 from common.dialects.svg_output import CLEANED, only_scales
 from common.domain.delivery.accept_header import best_match, media_ranges, ranked_types
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.processings.largest_animation import names_exact_size
 from common.domain.processings.processing import Processing
 from common.domain.processings.quality import same_look
 from common.domain.processings.shape import Shape
+from common.domain.visibility.viewers import Viewed
 from common.errors import InvalidProcessing
 from common.formats import Format
 from common.formats.photo_detection import HEAD_BYTES, is_opaque_and_lossy
@@ -91,7 +92,7 @@ def choices(
 
 @lru_cache(maxsize=512)
 def link_choices(
-    steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy
+    steps: Processing, upload: Viewed, accept: str, policy: RenditionPolicy
 ) -> tuple[Processing | Choice, ...]:
     """Like `choices`, but an SVG that is only scaled is sent as a cleaned file, if the client takes that."""
     if (
@@ -103,7 +104,7 @@ def link_choices(
     return choices(steps, Shape.of(upload), accept, policy, may_shrink=not names_exact_size(steps))
 
 
-async def is_photo(ports: Ports, upload: Upload) -> bool:
+async def is_photo(ports: Ports, upload: KeyedOriginal) -> bool:
     """Returns whether JPEG suits the upload, from the first bytes of its file.
 
     Raises what `read_start` does.

@@ -21,12 +21,12 @@ from common.dialects.protections import Protections, protections_of
 from common.dialects.svg_output import only_scales, rasterized
 from common.dialects.url_parser import UrlParser
 from common.domain.delivery import link
-from common.domain.images.image import Upload
 from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import DIGEST_MARK, PREFIX, Source, path_in
 from common.domain.steps import Redact, Watermark
 from common.domain.visibility.shown_copies import belongs_at_path
+from common.domain.visibility.viewers import Viewed
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedMedia
 from common.formats import Format
 from gateway.sources.opt_in_formats import check_format_enabled
@@ -64,7 +64,7 @@ class TargetPicture:
         return cls(original, processing, canonical(to_render, original, picks_format=picks_format), picks_format)
 
 
-def locations_of(parser: UrlParser, upload: Upload) -> list[Location]:
+def locations_of(parser: UrlParser, upload: Viewed) -> list[Location]:
     """Returns each source that shows the image, in the order of their names."""
     key = upload.key
     # A file that was fetched with a query has only a hash of that query in its key, so its URL can't be rebuilt.

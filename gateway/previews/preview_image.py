@@ -17,7 +17,7 @@ from common.domain.jobs.job import Lane
 from common.domain.processings.processing import Processing
 from common.domain.processings.size_limits import check_full_size
 from common.domain.visibility.missed_areas import check_new_areas
-from common.domain.visibility.viewers import LINK_MAKER, Standing, view_of
+from common.domain.visibility.viewers import LINK_MAKER, Standing, Viewed, view_of
 from common.errors import Unavailable
 from common.formats import Format
 from common.observability.telemetry import log
@@ -93,13 +93,13 @@ class Previews:
         except Unavailable as error:
             log.warning("preview left for the sweep", service=error.service, reason=error.reason)
 
-    async def _in_format(self, caller: Principal, upload: Upload, processing: str, accept: str) -> Processing:
+    async def _in_format(self, caller: Principal, upload: Image, processing: str, accept: str) -> Processing:
         steps, picks_format = parse_link_steps(processing)
         if not picks_format:
             check_full_size(steps, Format(upload.content_type), (upload.width, upload.height), self._policy.limits)
             return steps
         # The choices are cached by the upload.
-        best = link_choices(steps, upload.for_pictures(), accept, self._policy)[0]
+        best = link_choices(steps, Viewed.for_owner(upload), accept, self._policy)[0]
         if isinstance(best, Processing):
             return best
         async with self._limits.transfers.slot(caller.payer):

@@ -12,7 +12,6 @@ from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
-from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing
 from common.domain.processings.shape import Shape
 from common.domain.sources.optimizations import Optimizations
@@ -156,7 +155,7 @@ def _candidates(
 
 
 def possible_processing(
-    request: ParsedRequest, original: Original, shape: Shape, policy: RenditionPolicy, marks: tuple[Upload, ...] = ()
+    request: ParsedRequest, original: Original, shape: Shape, policy: RenditionPolicy, marks: tuple[Viewed, ...] = ()
 ) -> Processing:
     """Returns the URL's canonical processing, at a smaller size if the limits need that and the URL allows it."""
     processing = request.processing(original, marks)

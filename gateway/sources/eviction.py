@@ -23,7 +23,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from common.domain.images.embedded import Embedded
-from common.domain.images.image import Upload
+from common.domain.images.image import Original
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import Source
@@ -98,7 +98,7 @@ class SourceStorage:
             if is_new:
                 batch.new_bytes[variant_id] = variant.size_bytes
 
-    def count_query_copy(self, source: Source, upload: Upload) -> None:
+    def count_query_copy(self, source: Source, upload: Original) -> None:
         """Counts the use of a query copy, and its bytes if it was fetched just now."""
         copy = upload.copy
         if copy is None:
@@ -110,7 +110,7 @@ class SourceStorage:
         if was_just_fetched and not copy.purged_at:
             batch.new_bytes[upload.id] = upload.size_bytes
 
-    def offer_placeholder(self, upload: Upload, steps: Processing, rendered: Rendered) -> None:
+    def offer_placeholder(self, upload: Original, steps: Processing, rendered: Rendered) -> None:
         """Queues a rendered picture's placeholder for its image. A whole picture is preferred to a crop."""
         if upload.content_type == Format.JPEG and isinstance(steps.leading_step, Crop):
             # An image with a placeholder counts as fully readable. This render doesn't prove that, because the decoder

@@ -18,11 +18,12 @@ from typing import NamedTuple, cast
 import structlog
 
 from common.domain.accounts.payer import Party, Payer
-from common.domain.images.image import Image, OriginCopy, Priority, Upload
+from common.domain.images.image import Image, Original, OriginCopy, Priority, Upload
 from common.domain.images.upload_options import UploadOptions
 from common.domain.sources.fetch import Finding
 from common.domain.sources.source import NO_PICTURE, SourcePath
 from common.domain.visibility.shown_copies import belongs_at_path, is_purged, is_shown_at
+from common.domain.visibility.viewers import Viewed
 from common.errors import (
     FileHidden,
     FileWithheld,
@@ -85,7 +86,7 @@ class Fetch(NamedTuple):
     """
 
     path: SourcePath
-    holder: Upload | None
+    holder: Viewed | None
     began: datetime
     needs_file: bool
 
@@ -179,7 +180,7 @@ class CopyFetcher:
 
     # A path with a copy
 
-    async def _revalidate(self, fetch: Fetch, holder: Upload) -> Fetched:
+    async def _revalidate(self, fetch: Fetch, holder: Viewed) -> Fetched:
         """Asks whether the holder's file has changed, and keeps or replaces the holder."""
         sha256 = holder.sha256
         copy = cast(OriginCopy, holder.copy)
@@ -230,7 +231,7 @@ class CopyFetcher:
             raise FileWithheld(NO_PICTURE) from None
         return accepted.image
 
-    async def _store_again(self, path: SourcePath, copy: Upload, content: bytes | Path) -> None:
+    async def _store_again(self, path: SourcePath, copy: Original, content: bytes | Path) -> None:
         """Repairs a copy's stored file. A folder's copy has one only if a link or the like has pinned the copy."""
         if not path.source.is_folder or await self._ports.keys.is_pinned(copy.id):
             paid = paid_ports(self._ports, self._limits, Payer(path.source.owner, Party.FETCHES))
@@ -279,7 +280,7 @@ class CopyFetcher:
             raise FileWithheld(NO_PICTURE) from None
         return await self._handle_unusable_file(fetch, holder, error)
 
-    async def _handle_unusable_file(self, fetch: Fetch, holder: Upload, error: ImageProcessorError) -> Fetched:
+    async def _handle_unusable_file(self, fetch: Fetch, holder: Viewed, error: ImageProcessorError) -> Fetched:
         """Does what `_handle_no_picture` does, if the origin has a new file that is too large or unreadable.
 
         An unreadable file may be half written, so the old picture stays until the next fetch, but no longer.
@@ -299,7 +300,7 @@ class CopyFetcher:
             raise error
         return Fetched(old_copy)
 
-    async def _is_outage(self, fetch: Fetch, holder: Upload) -> bool:
+    async def _is_outage(self, fetch: Fetch, holder: Viewed) -> bool:
         """Whether a refusal is due to a firewall or the like, so that the old copy may still be served."""
         if not is_shown_at(fetch.path, holder):
             return False

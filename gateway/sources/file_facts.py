@@ -11,9 +11,10 @@ from functools import partial
 from typing import Literal, NamedTuple
 
 from common.domain.accounts.payer import Party, Payer
-from common.domain.images.image import RawObject, Upload
+from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode, Measured
 from common.domain.processings.processing import Processing
+from common.domain.visibility.viewers import Viewed
 from common.errors import BlobNotFound, FileLost, RenderInterrupted
 from common.formats import Format
 from common.formats.check_upload import inspect
@@ -41,14 +42,14 @@ _FactName = Literal["orientation", "is photo"]
 class _FactRequest(NamedTuple):
     """A fact to read from an image's file."""
 
-    upload: Upload
+    upload: Viewed
     name: _FactName
 
 
 class _PageRequest(NamedTuple):
     """A PDF's page to measure, and the visitor who pays for that."""
 
-    upload: Upload
+    upload: Viewed
     number: int
     visitor: Visitor
 
@@ -64,7 +65,7 @@ class FileFacts:
         self._reads = Coalescer(self._read)
         self._measurements = Coalescer(self._measure)
 
-    async def orientation(self, upload: Upload) -> int:
+    async def orientation(self, upload: Viewed) -> int:
         """Returns EXIF's orientation, from 1 to 8.
 
         Raises FileLost, and what `located_original` does.
@@ -73,14 +74,14 @@ class FileFacts:
             return 1
         return await self._cached_or_read(upload, "orientation")
 
-    async def is_photo(self, upload: Upload) -> bool:
+    async def is_photo(self, upload: Viewed) -> bool:
         """Returns whether the file is opaque and lossy, so that a JPEG can take its place.
 
         Raises FileLost, and what `located_original` does.
         """
         return bool(await self._cached_or_read(upload, "is photo"))
 
-    async def at_page[AnyUpload: Upload](self, upload: AnyUpload, page: int, visitor: Visitor) -> AnyUpload:
+    async def at_page(self, upload: Viewed, page: int, visitor: Visitor) -> Viewed:
         """Returns the upload with the width and height of this page, if it is a PDF. Other uploads are unchanged.
 
         Measuring a page costs the budget as much as a new variant.
@@ -101,7 +102,7 @@ class FileFacts:
             raise processing_failed(reply.code, reply.detail)
         return replace(upload, width=reply.width, height=reply.height)
 
-    def failure_of(self, upload: Upload, task: Hashable) -> Failure | None:
+    def failure_of(self, upload: Viewed, task: Hashable) -> Failure | None:
         """Returns why a worker has lately failed at a task, unless the image was purged since.
 
         A task is a page's number or a `VariantRequest`.
@@ -109,13 +110,13 @@ class FileFacts:
         failure = self._records.image(upload.id).failures.get(task)
         return failure.reason if failure and failure.is_current else None
 
-    def remember_failure(self, upload: Upload, task: Hashable, visitor: Visitor, failure: Failure) -> None:
+    def remember_failure(self, upload: Viewed, task: Hashable, visitor: Visitor, failure: Failure) -> None:
         """Notes a worker's failure for `failure_of`, and drops the image's expired failures."""
         with self._records.changing_image(upload.id) as record:
             record.failures = {key: recent for key, recent in record.failures.items() if recent.is_current}
             record.failures[task] = render_failure(visitor.source, failure)
 
-    async def _cached_or_read(self, upload: Upload, name: _FactName) -> int:
+    async def _cached_or_read(self, upload: Viewed, name: _FactName) -> int:
         """Returns a fact from the image's record, or else from its file."""
         cached = self._records.image(upload.id).facts.get(name)
         if cached is not None:
@@ -135,7 +136,7 @@ class FileFacts:
             record.facts[fact.name] = value
         return value
 
-    async def _read_orientation(self, upload: Upload, payer: Payer) -> int:
+    async def _read_orientation(self, upload: Viewed, payer: Payer) -> int:
         async with located_original(self._ports, upload) as file:
             with temporary_paths() as new_path:
                 try:

@@ -17,7 +17,6 @@ from typing import NamedTuple
 from uuid import UUID
 
 from common.domain.accounts.payer import Party, Payer
-from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.turn_cost import FETCHED_BYTES_PER_SECOND
 from common.domain.processings.cost import render_seconds
@@ -25,6 +24,7 @@ from common.domain.processings.processing import Processing
 from common.domain.sources.editions import edition_of
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import Variant, VariantId
+from common.domain.visibility.viewers import Viewed
 from common.errors import InvalidProcessing, RenderFailed, Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_HANDOVERS, SOURCE_RENDER_SECONDS, log, stage
@@ -74,7 +74,7 @@ class VariantRequest:
         edition: Renames the variants that an earlier release rendered wrongly (see editions.py).
     """
 
-    upload: Upload = field(compare=False)
+    upload: Viewed = field(compare=False)
     steps: Processing = field(compare=False)
     visitor: Visitor
     operators_marks: frozenset[UUID] = frozenset()
@@ -314,7 +314,7 @@ class Variants:
             cpu_seconds=cpu_seconds,
             optimizations=request.optimizations,
             keeps_credit=request.keeps_credit,
-            reads_embedded=upload.embedded is None,
+            reads_embedded=not upload.is_embedded_read,
             bill=bill,
             was_admitted=request.is_new_image,
         )

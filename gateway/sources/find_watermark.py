@@ -15,7 +15,6 @@ from common.dialects.hidden_in_marks import check_mark_at_path, check_mark_by_id
 from common.dialects.parsed_request import ParsedRequest
 from common.dialects.protections import covers_of
 from common.domain.accounts.payer import ANY_VISITOR
-from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import Source, SourcePath
 from common.domain.steps import Watermark
@@ -75,7 +74,7 @@ class Watermarks:
             record.watermark_until = time.monotonic() + GRACE_SECONDS
         return mark
 
-    async def check_formats(self, visitor: Visitor, mark_ids: Iterable[UUID], loaded: Iterable[Upload]) -> None:
+    async def check_formats(self, visitor: Visitor, mark_ids: Iterable[UUID], loaded: Iterable[Viewed]) -> None:
         """Raises InvalidParameter if a watermark has a format, such as PDF, that the source doesn't show.
 
         `loaded` are the watermarks that the caller has already read.
@@ -123,7 +122,7 @@ class Watermarks:
             return await self._by_id.load(mark_id, read, self._ports.notifier.subscribe(mark_id))
         return None
 
-    async def _content_type(self, visitor: Visitor, mark_id: UUID, loaded: Upload | None) -> str | None:
+    async def _content_type(self, visitor: Visitor, mark_id: UUID, loaded: Viewed | None) -> str | None:
         """Returns a watermark's content type, or None if the source's owner has no such image."""
         content_type = self._records.image(mark_id).content_type
         if content_type is not None:

@@ -7,7 +7,7 @@ An origin may hold documents that nobody meant to show, so a source shows none w
 
 from pathlib import Path
 
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.sources.source import NO_PICTURE, Source
 from common.errors import ImageNotFound, TooLarge, UnsupportedMedia
 from common.formats import MEASURED, Format
@@ -30,7 +30,7 @@ def _not_shown(kind: Format) -> UnsupportedMedia:
     return UnsupportedMedia(refusal_for(kind), needs_opt_in=kind.traits.opt_in)
 
 
-def check_format_enabled(source: Source, upload: Upload) -> None:
+def check_format_enabled(source: Source, upload: KeyedOriginal) -> None:
     """Refuses a file whose opt-in the source lacks.
 
     A copy gets the same error as the origin's file would. An upload is treated as missing.

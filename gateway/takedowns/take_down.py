@@ -11,7 +11,7 @@ from common.dialects.protections import protections_of
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_digest, tags_of_digests
 from common.domain.images.hidden_files import HiddenFile
-from common.domain.images.image import Image, Upload
+from common.domain.images.image import Image, KeyedOriginal
 from common.domain.sources.source import Source
 from common.domain.steps import Watermark
 from common.errors import ImageNotFound
@@ -57,7 +57,7 @@ async def file_of_image(ports: Ports, principal: Principal, image_id: UUID) -> H
     return hidden_file
 
 
-def file_of(image: Upload) -> HiddenFile:
+def file_of(image: KeyedOriginal) -> HiddenFile:
     return replace(HiddenFile.of(image, datetime.now(UTC)), key=image.own_key)
 
 

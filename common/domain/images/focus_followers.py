@@ -21,6 +21,7 @@ from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Hidden
 from common.domain.visibility.hiding import hiding_steps, rendition_hides
+from common.domain.visibility.viewers import Viewed
 from common.errors import InvalidProcessing, RemakePending, TooManyRenditions
 from common.formats import Format
 
@@ -32,7 +33,7 @@ class Room(NamedTuple):
     max_stored_bytes: int | None = None
 
 
-def steps_for(upload: Upload, steps: Processing) -> Processing:
+def steps_for(upload: Upload | Viewed, steps: Processing) -> Processing:
     """Returns the steps with the upload's point in place of `fill:focus`. Raises InvalidProcessing."""
     return at_focus(steps, upload.focus, Format(upload.content_type), (upload.width, upload.height))
 

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Self
 from uuid import UUID
 
-from common.domain.images.image import Upload
+from common.domain.images.image import Original, Upload
 from common.errors import FileHidden
 
 HIDDEN_FILES = "/api/v1/hidden-files"
@@ -47,7 +47,7 @@ class HiddenFile:
     created_at: datetime | None = None
 
     @classmethod
-    def of(cls, image: Upload, now: datetime) -> Self:
+    def of(cls, image: Original, now: datetime) -> Self:
         return cls(
             image_id=image.id, owner=image.owner, sha256=image.sha256, size_bytes=image.size_bytes, created_at=now
         )

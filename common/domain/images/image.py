@@ -7,13 +7,13 @@ completed, and a *copy* is an image that a source has fetched from its origin. i
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple, Self
+from typing import NamedTuple, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
+from common.domain.images.embedded import Embedded
 from common.domain.images.key_state import UNKEYED, Awaits, Holds, InTrash, KeyState, Trashed
-from common.domain.images.labels import LABEL_NAMES, Labels
+from common.domain.images.labels import Labels
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
 
@@ -116,8 +116,29 @@ class Original:
         return RawObject(self.raw_key, self.size_bytes, self.sha256)
 
 
+@dataclass(frozen=True, kw_only=True)
+class KeyedOriginal(Original):
+    """An image's file, and where the image stands with its key. A copy's key leads to the file at its origin."""
+
+    key_state: KeyState = UNKEYED
+
+    @property
+    def key(self) -> str | None:
+        """The key by which the owner and URLs find the image now."""
+        return self.key_state.key if isinstance(self.key_state, Holds) else None
+
+    @property
+    def own_key(self) -> str | None:
+        """The key that the image has, or gets back when it is restored."""
+        return self.key_state.key if isinstance(self.key_state, Holds | Trashed) else None
+
+    @property
+    def original(self) -> Original:
+        return Original(**{name: getattr(self, name) for name in ORIGINAL_FIELDS})
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Upload(Original, Labels):
+class Upload(KeyedOriginal, Labels):
     """What a client has sent: a file, and what the client says about it. Processing changes none of this.
 
     Attributes:
@@ -133,7 +154,6 @@ class Upload(Original, Labels):
 
     names: dict[str, str] = field(default_factory=dict, hash=False)
     followers: dict[str, str] = field(default_factory=dict, hash=False)
-    key_state: KeyState = UNKEYED
     replaces: UUID | None = None
     own_version: int = field(default=0, compare=False)
     changed_at: datetime | None = field(default=None, compare=False)
@@ -141,43 +161,15 @@ class Upload(Original, Labels):
     embedded: Embedded | None = None
 
     @property
-    def key(self) -> str | None:
-        """The key by which the owner and URLs find the image now."""
-        return self.key_state.key if isinstance(self.key_state, Holds) else None
-
-    @property
-    def own_key(self) -> str | None:
-        """The key that the image has, or gets back when it is restored."""
-        return self.key_state.key if isinstance(self.key_state, Holds | Trashed) else None
-
-    @property
     def is_waiting(self) -> bool:
         return isinstance(self.key_state, Awaits)
-
-    @property
-    def original(self) -> Original:
-        return Original(**{name: getattr(self, name) for name in _ORIGINAL_FIELDS})
 
     @property
     def is_trashed(self) -> bool:
         return isinstance(self.key_state, InTrash)
 
-    def for_pictures(self) -> Self:
-        """Returns the upload without its names, its embedded facts, and its labels except the focus.
 
-        Use this before caching an upload: its names and labels can take 100 kilobytes, and no render needs them.
-        """
-        return replace(self, **self.unneeded_for_pictures())
-
-    def unneeded_for_pictures(self) -> dict[str, Any]:
-        """Returns the fields that `for_pictures` empties, with their empty values."""
-        empty = Labels(focus=self.focus)
-        embedded = None if self.embedded is None else NOTHING_EMBEDDED
-        labels = {name: getattr(empty, name) for name in LABEL_NAMES}
-        return {"names": {}, "followers": {}, "embedded": embedded, **labels}
-
-
-_ORIGINAL_FIELDS = tuple(each.name for each in fields(Original))
+ORIGINAL_FIELDS = tuple(each.name for each in fields(Original))
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 
 

@@ -16,6 +16,7 @@ from uuid import UUID
 from common.domain.images.image import (
     NO_PROCESSING,
     Image,
+    KeyedOriginal,
     Original,
     Priority,
     Upload,
@@ -235,7 +236,7 @@ class Job:
 
 
 def new_job(
-    upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True
+    upload: KeyedOriginal, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True
 ) -> Job:
     """Returns the job for a rendition that isn't stored yet."""
     return Job(

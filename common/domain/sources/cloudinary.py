@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from common.domain.ids import time_of
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.processings.processing import Processing
 from common.domain.steps import Watermark
 from common.formats import Format
@@ -43,17 +43,17 @@ class Cloud:
     foreign_paths: tuple[str, ...] = ()
 
 
-def version_of(image: Upload) -> int:
+def version_of(image: KeyedOriginal) -> int:
     """Returns the version in a picture's URLs: the second in which it was uploaded."""
     return int(time_of(image.id))
 
 
-def is_overwritten(image: Upload, version: str) -> bool:
+def is_overwritten(image: KeyedOriginal, version: str) -> bool:
     """Whether a URL's version is that of a later upload."""
     return len(version) == 10 and version.isdecimal() and int(version) > version_of(image)
 
 
-def is_free(cloud: Cloud, public_id: str, image: Upload, steps: Processing) -> bool:
+def is_free(cloud: Cloud, public_id: str, image: KeyedOriginal, steps: Processing) -> bool:
     """Whether no budget limits this variant: the whole picture in its usual format, with any default watermark.
 
     An application counts on an upload's own URL, and an image has only a few such variants. But anybody can fill the

@@ -9,7 +9,7 @@ of edition 0, and keep their names.
 from collections.abc import Callable
 from typing import NamedTuple
 
-from common.domain.images.image import Upload
+from common.domain.images.image import Original
 from common.domain.sources.optimizations import Optimizations
 from common.formats import Format
 
@@ -22,15 +22,15 @@ class Edition(NamedTuple):
         optimizations: If set, only the variants with these optimizations are affected.
     """
 
-    originals: Callable[[Upload], bool]
+    originals: Callable[[Original], bool]
     optimizations: Optimizations = Optimizations.NONE
 
 
-def _has_partial_jpeg_blocks(upload: Upload) -> bool:
+def _has_partial_jpeg_blocks(upload: Original) -> bool:
     return upload.content_type == Format.JPEG and bool(upload.width % 16 or upload.height % 16)
 
 
-def _is_video_or_raw(upload: Upload) -> bool:
+def _is_video_or_raw(upload: Original) -> bool:
     return upload.content_type == Format.RAW or Format(upload.content_type).is_video
 
 
@@ -43,7 +43,7 @@ EDITIONS = {
 }
 
 
-def edition_of(upload: Upload, optimizations: Optimizations) -> int:
+def edition_of(upload: Original, optimizations: Optimizations) -> int:
     """Returns the latest edition that concerns a variant."""
     numbers = [
         number for number, each in EDITIONS.items() if each.optimizations in optimizations and each.originals(upload)

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
-from common.domain.images.image import Upload
+from common.domain.images.image import KeyedOriginal
 from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.processings.processing import Processing
 from common.domain.sources.cloudinary import Cloud, is_free, is_overwritten
@@ -147,14 +147,14 @@ class Source:
         kind = MEASURED_EXTENSIONS.get(extension_of(path))
         return kind is not None and kind.is_taken(self.opt_ins)
 
-    def names_later_upload(self, version: str, image: Upload) -> bool:
+    def names_later_upload(self, version: str, image: KeyedOriginal) -> bool:
         """Whether the version in a URL proves that a later upload has replaced this image.
 
         Only a Cloudinary version, such as `v1700000000`, can prove that, because it is the time of the upload.
         """
         return self.cloud is not None and is_overwritten(image, version)
 
-    def is_free_variant(self, image: Upload, steps: Processing) -> bool:
+    def is_free_variant(self, image: KeyedOriginal, steps: Processing) -> bool:
         """Whether the source makes this variant without charging its budget."""
         if self.cloud is None:
             return False
@@ -235,7 +235,7 @@ class SourcePath(NamedTuple):
         return f"{zlib.crc32(address.encode()):08x} "
 
 
-def path_of_copy(sources: Iterable[Source], upload: Upload) -> SourcePath | None:
+def path_of_copy(sources: Iterable[Source], upload: KeyedOriginal) -> SourcePath | None:
     """Returns the path from which a copy was fetched.
 
     Returns None for an upload, a retired copy, and the copy of a path with a query or a special spelling.

@@ -13,16 +13,18 @@ An image is *public* unless it is in the trash, has a refused file, is outside i
 erased. shown_copies.py says when a path must ask its origin before it shows a public copy.
 """
 
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import Enum, auto
 from typing import NamedTuple, Self
 
-from common.domain.images.image import UPLOAD_FIELDS, Image, Upload
+from common.domain.accounts.erasure import ErasingAccounts
+from common.domain.images.image import ORIGINAL_FIELDS, Image, KeyedOriginal, Upload
 from common.domain.images.window import ALWAYS, Window
 from common.domain.sources.source import NO_PICTURE
 from common.domain.steps import Hidden, Step, Watermark
+from common.domain.steps.arguments import Point
 from common.domain.visibility.hiding import Binding, hidden_by, hiding_steps, path_bindings_of
 from common.errors import ImageNotFound, ImageTrashed, NotYetPublic
 
@@ -112,21 +114,33 @@ class Standing(NamedTuple):
         """Whether the owner has limited when the image's path shows it, or how much of it."""
         return self.window.has_edges or bool(self.bindings)
 
-    def during(self, erasures: Container[str], owner: str) -> Self:
+    def during(self, erasures: ErasingAccounts, owner: str) -> Self:
         """Returns the standing of this owner's image while these accounts are being erased."""
         return self._replace(is_being_erased=True) if owner in erasures else self
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Viewed(Upload):
-    """An upload as those meet it who have no login: with its standing, and without its names and labels."""
+class Viewed(KeyedOriginal):
+    """What a request for a picture needs of an image. It is small enough to be cached, as names and labels aren't.
 
+    Attributes:
+        focus: The point that a crop keeps.
+        is_embedded_read: A worker has read what the file says about itself, so no render needs to.
+    """
+
+    focus: Point | None
+    is_embedded_read: bool
     standing: Standing
 
     @classmethod
     def of(cls, upload: Upload, standing: Standing) -> Self:
-        values = {name: getattr(upload, name) for name in UPLOAD_FIELDS}
-        return cls(**values | upload.unneeded_for_pictures(), standing=standing)
+        return cls(
+            **{name: getattr(upload, name) for name in ORIGINAL_FIELDS},
+            key_state=upload.key_state,
+            focus=upload.focus,
+            is_embedded_read=upload.embedded is not None,
+            standing=standing,
+        )
 
     @classmethod
     def for_owner(cls, image: Image) -> Self:
