@@ -637,3 +637,12 @@ def test_a_fill_without_a_position_gets_the_images_focus():
         ID, [4], ratio=1, position=(0.3, 1), down=True
     )
     assert signer.link(image | {"focus": None}, "resize:4x4:fill") == signer.link(ID, "resize:4x4:fill")
+
+
+async def test_deleting_a_rendition_is_forced_only_on_request(client, server):
+    server.on("DELETE", f"{IMAGE}/renditions/thumb", httpx.Response(204))
+
+    await client.delete_rendition(ID, "thumb")
+    await client.delete_rendition(ID, "thumb", force=True)
+
+    assert [each.url.query for each in server.requests if each.method == "DELETE"] == [b"", b"force=true"]
