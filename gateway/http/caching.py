@@ -11,13 +11,15 @@ def caching_headers(
 
     No cache may send the response from `valid_until` on, also not as a stale one.
     """
+    lasting = ", immutable" if is_immutable else ""
     if valid_until is None:
-        cache_control = f"{audience}, max-age={max_age_seconds}"
-        return {"Cache-Control": f"{cache_control}, immutable" if is_immutable else cache_control}
+        return {"Cache-Control": f"{audience}, max-age={max_age_seconds}{lasting}"}
 
     seconds_left = max(0, int(valid_until.timestamp() - time.time()))
+    max_age = min(max_age_seconds, seconds_left)
     return {
-        "Cache-Control": f"{audience}, max-age={min(max_age_seconds, seconds_left)}, must-revalidate",
+        # Without `stale-if-error=0`, CloudFront sends a stale response while its origin is unavailable.
+        "Cache-Control": f"{audience}, max-age={max_age}{lasting}, stale-if-error=0, must-revalidate",
         # nginx must not cache it. It sends no `Age`, so each browser would count the whole `max-age` anew.
         "X-Accel-Expires": "0",
     }

@@ -163,7 +163,8 @@ def public_headers(
     left = seconds_left(expires_at)
     seconds = max_age_seconds if left is None else min(max_age_seconds, left)
     audience = "private" if private else "public"
-    headers = caching_headers(audience, seconds, next_edge, is_immutable=is_immutable) | ANY_ORIGIN
+    valid_until = min(filter(None, (expires_at, next_edge)), default=None)
+    headers = caching_headers(audience, seconds, valid_until, is_immutable=is_immutable and not next_edge) | ANY_ORIGIN
     if picks_format:
         headers["Vary"] = "Accept"
     return headers

@@ -74,7 +74,7 @@ async def test_no_response_may_be_cached_beyond_the_next_edge(images):
             response = await alice.http.get(url)
             assert (response.status_code, response.headers["x-accel-expires"]) == (status, "0")
             assert max_age(response) <= 30
-            assert response.headers["cache-control"].endswith(", must-revalidate")
+            assert response.headers["cache-control"].endswith(", stale-if-error=0, must-revalidate")
 
 
 async def test_a_copy_has_its_window_in_every_spelling_and_with_new_bytes(alice):

@@ -151,7 +151,8 @@ async def test_link_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> No
 
     response = await world.http.get(lasting)
     assert response.status_code == 200
-    kept = int(response.headers["Cache-Control"].removeprefix("public, max-age=").removesuffix(", immutable"))
+    kept = int(response.headers["Cache-Control"].removeprefix("public, max-age=").partition(",")[0])
+    assert response.headers["Cache-Control"].endswith(", immutable, stale-if-error=0, must-revalidate")
     assert 90 <= kept <= 100
 
     ended = await world.http.get(over)

@@ -34,7 +34,8 @@ async def test_private_link_is_cached_by_the_browser_alone_until_it_expires(worl
     assert whole.content == RESULT
     assert [response.status_code for response in responses] == [200, 200, 206, 304, 200, 200]
     for response in responses:
-        assert 0 < int(re.fullmatch(r"private, max-age=(\d+), immutable", response.headers["Cache-Control"])[1]) <= 100
+        expected = r"private, max-age=(\d+), immutable, stale-if-error=0, must-revalidate"
+        assert 0 < int(re.fullmatch(expected, response.headers["Cache-Control"])[1]) <= 100
     assert slug(await world.http.get(url.removesuffix(":private"))) == (403, "invalid-link")
 
 
