@@ -21,6 +21,10 @@ if TYPE_CHECKING:
 
 
 _NO_DATABASE = "The database is unavailable, and POSTGRES_URL isn't set. For `serve` or `standalone`, give --data DIR."
+_NO_SIGNING_KEY = (
+    "there is no key to sign with. Set it to the service's value, "
+    "or give --data and the folder of `serve` or `standalone`"
+)
 
 DATA = Annotated[
     Path | None,
@@ -54,14 +58,34 @@ def signing_settings(data: Path | None) -> Settings:
 
     Only `serve` gives a folder a link key of its own. For any other folder, it returns the settings of `standalone`,
     which sign with LINK_KEYS or the development key.
+
+    Raises WrongConfiguration if only the development key is left, and the installation isn't `standalone`.
     """
     from cli.embedded.served_folder import was_used_by_serve
+    from cli.embedded.server_settings import configured_settings
     from cli.embedded.settings import embedded_settings
 
+    configured = configured_settings()
+    has_link_keys = "link_keys" in configured.model_fields_set
+    if data is None and not has_link_keys:
+        data = _default_standalone_folder(configured)
     settings = settings_for(data)
     if data and not was_used_by_serve(data):
         return embedded_settings(settings.gateway_port, data)
+    if settings.has_development_link_key and not has_link_keys:
+        raise WrongConfiguration("LINK_KEYS", _NO_SIGNING_KEY)
     return settings
+
+
+def _default_standalone_folder(configured: Settings) -> Path | None:
+    """Returns DATA_DIR, and tells the user so, if only `standalone` has used it and POSTGRES_URL isn't set."""
+    from cli.embedded.settings import is_standalone_folder
+
+    data = configured.data_dir
+    if "postgres_url" in configured.model_fields_set or not is_standalone_folder(data):
+        return None
+    typer.echo(f"Using the folder of `standalone`, as with --data {data}.", err=True)
+    return data
 
 
 def default_server_folder() -> Path | None:

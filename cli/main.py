@@ -358,7 +358,9 @@ def sign(
 
     Put a URL in quotes, as in `sign '/s/photos/sample.jpg?w=400&blur=20'`. It is printed with its signature, \
 which replaces an
-    earlier one. Anybody who has the result can see the picture."""
+    earlier one. Anybody who has the result can see the picture.
+
+    It needs the service's signing key, from LINK_KEYS or from the folder of `serve` or `standalone`."""
     from cli.sign import sign as sign_target
 
     typer.echo(sign_target(target, steps, expires_in, data, private=private))

@@ -41,7 +41,7 @@ _SAFE_IN_PATH = "/:@!$&()*+;="
 def sign(target: str, steps: str | None, expires_in: int | None, data: Path | None, *, private: bool) -> str:
     """Signs `target`, which is an image's id if there are `steps`, and otherwise a source's URL.
 
-    Raises WrongUsage, InvalidProcessing and InvalidParameter.
+    Raises WrongUsage, WrongConfiguration, InvalidProcessing and InvalidParameter.
     """
     expires = None if expires_in is None else int(time.time()) + expires_in
     if steps is not None:
@@ -58,11 +58,10 @@ def _signed_link(image_id: UUID, steps: str, expires: int | None, data: Path | N
     if private and expires is None:
         raise WrongUsage("--private: a private link must expire; add --expires-in, as in --expires-in 600")
     expires_at = None if expires is None else datetime.fromtimestamp(expires, UTC)
-    settings = signing_settings(data)
     # Steps that were copied from a link are separated by `/`, and those typed by hand by `|`. Accept both.
     canonical_steps = canonical_link_steps(slashes_to_bars(steps))
     check_has_point(parse_link_steps(canonical_steps).processing)
-    return settings.link(image_id, canonical_steps, expires_at, private=private)
+    return signing_settings(data).link(image_id, canonical_steps, expires_at, private=private)
 
 
 def _parse_target[T](parse: Callable[[str], T], target: str) -> T:

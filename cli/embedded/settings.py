@@ -76,11 +76,15 @@ def folder_settings(data: Path) -> Settings:
     # The environment may describe the full stack, as it does for `transfer`. Loading a draft suppresses the warnings
     # that those settings are unused.
     with as_draft():
-        # Only `standalone` creates issuer.pem, the key of its built-in token issuer.
-        is_standalone = not was_used_by_serve(data) and (data / "issuer.pem").exists()
-        if is_standalone:
+        if is_standalone_folder(data):
             return embedded_settings(port, data)
         return settings_with_recorded_store(configured)
+
+
+def is_standalone_folder(data: Path) -> bool:
+    """Returns whether `standalone` has started in the folder, and `serve` never has."""
+    # Only `standalone` creates issuer.pem, the key of its built-in token issuer.
+    return not was_used_by_serve(data) and _exists(data / "issuer.pem")
 
 
 def on_free_port(settings: Settings) -> Settings:

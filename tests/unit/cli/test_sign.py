@@ -9,7 +9,9 @@ from typer.testing import CliRunner
 
 from cli.main import app
 from cli.messages import EXPECTED_ERRORS
+from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.settings import load
+from common.errors import WrongConfiguration
 from gateway.links.check_link import verify_link
 from image_processor_client.sources import SourceUrls
 
@@ -19,6 +21,7 @@ ID = "01936c2e-0000-7000-8000-000000000000"
 @pytest.fixture(autouse=True)
 def empty_folder(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("LINK_KEYS", DEVELOPMENT_LINK_KEY)
 
 
 def run(*arguments):
@@ -124,3 +127,32 @@ def test_links_are_permanent_expiring_or_private():
 def test_mistakes_get_clear_errors(arguments, message):
     with pytest.raises(EXPECTED_ERRORS, match=message):
         run(*arguments)
+
+
+def make_folder(folder, *names):
+    folder.mkdir()
+    for name in ("images.db", *names):
+        (folder / name).write_text("{}" if name == "serve.json" else "")
+
+
+@pytest.mark.parametrize("arguments", [["/s/photos/a.jpg"], [ID, "flip"]])
+def test_without_a_key_it_signs_only_for_a_standalone_folder(arguments, monkeypatch, tmp_path):
+    monkeypatch.delenv("LINK_KEYS")
+    monkeypatch.delenv("POSTGRES_URL", raising=False)
+    with pytest.raises(WrongConfiguration, match="no key to sign with"):
+        run(*arguments)
+
+    make_folder(tmp_path / "data", "issuer.pem")
+    assert sign(*arguments) == sign(*arguments, "--data", "data") != ""
+
+    monkeypatch.setenv("POSTGRES_URL", "postgresql://127.0.0.1:9/production")
+    with pytest.raises(WrongConfiguration, match="no key to sign with"):
+        run(*arguments)
+
+
+def test_a_server_whose_key_is_only_in_its_environment_gets_no_development_signature(monkeypatch, tmp_path):
+    monkeypatch.delenv("LINK_KEYS")
+    make_folder(tmp_path / "served", "serve.json")
+
+    with pytest.raises(WrongConfiguration, match="no key to sign with"):
+        run("/s/photos/a.jpg", "--data", "served")
