@@ -81,9 +81,9 @@ POOLS = {
     "upkeep": _methods(
         searches="backlog deleted_images due_work known_images pinned scan scan_deletions scan_variants trashed_before",
         changes="claim_chore forget_deliveries forget_expired_keys purge record_claim record_place "
-        "remove_rollback_files set_retention_clock",
+        "remove_rollback_files replace_sign_record set_retention_clock",
         reads="connection_usage database_id databases_with_changed_collation estimated_rows has_claim "
-        "has_search_index now retention_clock was_transferred",
+        "has_search_index instance now retention_clock sign_record was_transferred",
         free="probe_standby",
     ),
     "api_keys": _methods(changes="add_api_key note_api_key_use remove_api_key", reads="all_api_keys"),
@@ -98,7 +98,8 @@ POOLS = {
     "audit": _methods(searches="list_entries", changes="add_entries forget_entries", free="is_on keeps_picture_names"),
     "names": _methods(searches="find_names names_of", changes="expire_names forget_names remember_name"),
     "blobs": _methods(
-        transfers="allow_uploads_from copy delete fetch head is_shared open owner_hash put read sync",
+        transfers="allow_uploads_from copy delete deletion_hold fetch head is_shared open owner_hash put read "
+        "renew_sign sync",
         free="check check_free_space keys link upload_link upload_origin write_fault",
     ),
 }

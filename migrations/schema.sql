@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0073, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0074, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -477,6 +477,16 @@ CREATE TABLE retired_results (
 CREATE INDEX retired_results_age ON retired_results USING btree (retired_at);
 
 CREATE INDEX retired_results_image ON retired_results USING btree (image_id);
+
+CREATE TABLE sign_of_life (
+    id bigint NOT NULL,
+    number bigint NOT NULL,
+    changed_at timestamp with time zone NOT NULL,
+    watched text,
+    watched_seconds double precision NOT NULL,
+    has_seen_life boolean NOT NULL,
+    CONSTRAINT sign_of_life_pkey PRIMARY KEY (id)
+);
 
 CREATE TABLE tickets (
     id uuid NOT NULL,

@@ -12,6 +12,7 @@ from cli.installation import quiet_settings, run_with_ports
 from cli.messages import RequestFailed, counted
 from common.adapters.copied_folder import mark_as_original
 from common.config.settings import Settings
+from common.errors import NotMigrated
 from common.ports import Ports
 from common.usecases.mark_store import Ownership, claim_store, keep_only_own_marker, read_ownership, write_claim
 from common.wiring import open_ports
@@ -57,8 +58,16 @@ async def _claim_for_database(ports: Ports, *, force: bool) -> int:
     return await claim_store(ports)
 
 
+async def _may_be_shared(ports: Ports) -> bool:
+    try:
+        await ports.images.check()
+    except NotMigrated:  # A restored folder may have no table for the sign of life yet.
+        return True
+    return await ports.blobs.is_shared()
+
+
 async def _check_may_claim(ports: Ports, *, force: bool) -> None:
-    is_anothers = await read_ownership(ports) is Ownership.FOREIGN or await ports.blobs.is_shared()
+    is_anothers = await read_ownership(ports) is Ownership.FOREIGN or await _may_be_shared(ports)
     if is_anothers and not force and (await check_objects(ports)).has_only_objects:
         raise RequestFailed(
             "The store has another database's pictures, and this database has no images, so the sweep would clear "

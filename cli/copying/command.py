@@ -79,7 +79,7 @@ def claim_bucket(
 
     If the store has another database's marker, the service doesn't sweep. If its own database has no images, it doesn't
     even start. A copy deletes nothing in the store either: a PostgreSQL database that was restored, copied or moved, or
-    a restored or transferred server's folder.
+    a restored or transferred server's folder. Nor does a snapshot that has seen its original's signs of life.
 
     This command gives the store to this database, and lifts those restrictions. The sweep then clears away every
     picture that this database doesn't know, so make sure that no other installation uses the store.

@@ -20,7 +20,7 @@ from cli.pictures.set_aside import HOW_TO_GET_BACK, describe_folder
 from common.config.settings import Settings
 from common.domain.confirmed_reads import confirmed_reads
 from common.ports import Ports
-from common.usecases.mark_store import ADVICE, Ownership, mark_store
+from common.usecases.mark_store import ADVICE, Ownership, advice_for, mark_store
 from worker.upkeep.survey import Findings
 from worker.upkeep.sweep import sweep
 
@@ -71,10 +71,8 @@ async def _sweep(ports: Ports, settings: Settings, grace: timedelta, *, dry_run:
 
 async def _check_owns_store(ports: Ports) -> None:
     """Raises RequestFailed if another installation may use the store, because its files would look superfluous."""
-    if await ports.blobs.is_shared(refresh=True):
-        raise RequestFailed(
-            "The bucket may have another user, so nothing is removed. If it has none, run `claim-bucket`."
-        )
+    if hold := await ports.blobs.deletion_hold():
+        raise RequestFailed(f"The bucket may have another user, so nothing is removed. {advice_for(hold)}")
     if await mark_store(ports) is not Ownership.OWN:
         raise RequestFailed(f"Another database uses the object store, so nothing is removed. {ADVICE}")
 

@@ -14,12 +14,15 @@ import typer
 from cli.installation import run_with_ports
 from cli.messages import RequestFailed, counted, printable, with_name
 from common.config.settings import Settings
+from common.domain.sign_of_life import Hold
 from common.errors import Unavailable, WrongConfiguration, readable_size
 from common.ports import Ports
+from common.usecases.mark_store import HOLD_FINDINGS, advice_for
 from gateway.accounts.read_names import known_names
 from gateway.overview.read_overview import Overview, read_overview, read_sources
 
 BROKER_TIMEOUT_SECONDS = 5.0
+STORE_TIMEOUT_SECONDS = 2.0
 
 
 def run_status(settings: Settings, *, as_json: bool) -> None:
@@ -47,7 +50,7 @@ async def _read_status(ports: Ports, *, is_one_process: bool) -> tuple[Overview,
     """Returns the overview, and the display names of the accounts in it.
 
     It also checks the message broker, and adds an outage to the summary. The figures alone wouldn't reveal that outage,
-    because workers then take their jobs from the database.
+    because workers then take their jobs from the database. And it adds why nothing is deleted, if that is so.
     """
     overview = await read_overview(ports, await read_sources(ports), is_one_process=is_one_process)
     try:
@@ -56,7 +59,19 @@ async def _read_status(ports: Ports, *, is_one_process: bool) -> tuple[Overview,
         summary = overview.summary
         advice = f"{summary.advice or ''} `image-processor doctor` says what is wrong with the broker.".lstrip()
         overview.summary = replace(summary, text=f"{summary.text}; the broker can't be used", advice=advice)
+    if hold := await _deletion_hold(ports):
+        summary = overview.summary
+        advice = f"{summary.advice or ''} {advice_for(hold)}".lstrip()
+        overview.summary = replace(summary, text=f"{summary.text}; {HOLD_FINDINGS[hold]}", advice=advice)
     return overview, await known_names(ports, (row.account for row in overview.accounts))
+
+
+async def _deletion_hold(ports: Ports) -> Hold | None:
+    """Returns None if the store doesn't respond, because this command needs only the database."""
+    try:
+        return await asyncio.wait_for(ports.blobs.deletion_hold(), STORE_TIMEOUT_SECONDS)
+    except Unavailable, WrongConfiguration, TimeoutError:
+        return None
 
 
 def _report_lines(overview: Overview, names_by_account: dict[str, str]) -> Iterator[str]:

@@ -7,6 +7,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from common.domain.sign_of_life import Hold
+
 CHUNK_BYTES = 64 * 1024
 # Callers keep a file in memory up to this size, and a larger one on disk.
 IN_MEMORY_BYTES = 4 * 1024 * 1024
@@ -15,6 +17,12 @@ LINK_SECONDS = 15 * 60
 # which no sweep removes. The hyphen tells it from a marker.
 CLAIM_KEY = "used-by/last-claim"
 CLAIM_BYTES = 32
+SIGN_BYTES = 64
+
+
+def sign_key(database_id: str) -> str:
+    """Returns the key in Bucket.RAW of the sign of life that a database shares with its copies."""
+    return f"used-by/alive-{database_id}"
 
 
 class Bucket(StrEnum):
@@ -199,8 +207,17 @@ class BlobStore(Protocol):
     async def is_shared(self, *, refresh: bool = False) -> bool:
         """Returns whether another database may need the objects. If so, `delete` leaves them.
 
-        That is so if this database is a copy, or if another one has made the store's last claim.
+        That is so while there is a `deletion_hold`.
 
         A caller that would forget an object after deleting it asks first, so that the deletion stays due.
         Once the result was False, this costs no request, except with `refresh`. Raises Unavailable.
+        """
+
+    async def deletion_hold(self) -> Hold | None:
+        """Returns why this database may not delete, or None. It asks anew, and signs nothing. Raises Unavailable."""
+
+    async def renew_sign(self) -> Hold | None:
+        """Renews the database's sign of life if that is due, or watches another's. Returns the `deletion_hold`.
+
+        Every running program calls this a few times a minute. Raises Unavailable.
         """

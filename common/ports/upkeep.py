@@ -11,6 +11,7 @@ from uuid import UUID
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.entry import Entry
 from common.domain.images.rendition import ImageStatus
+from common.domain.sign_of_life import SignRecord
 from common.domain.sources.variant import VariantId
 from common.domain.wrong_clock import RetentionClock
 
@@ -136,6 +137,18 @@ class Upkeep(Protocol):
 
     async def has_claim(self, token: bytes) -> bool:
         """Returns whether the token was recorded."""
+
+    async def instance(self) -> str:
+        """Returns letters and digits that all programs of this database share, but no snapshot or standby of it.
+
+        They change when the database's server restarts, which for SQLite is the machine.
+        """
+
+    async def sign_record(self) -> SignRecord | None:
+        """Returns what the database knows about its sign of life, or None if it has never looked."""
+
+    async def replace_sign_record(self, old: SignRecord | None, new: SignRecord) -> bool:
+        """Replaces the record if it is still `old`, and returns whether it was."""
 
     async def was_transferred(self) -> bool:
         """Returns whether `transfer` has copied a server's rows into this database."""

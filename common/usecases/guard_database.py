@@ -8,10 +8,11 @@ import math
 from collections.abc import Callable
 from contextlib import suppress
 
+from common.domain.sign_of_life import Hold
 from common.errors import NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.usecases.mark_store import CLONE_ADVICE, CLONE_FINDING, check_store_at_start
+from common.usecases.mark_store import HOLD_FINDINGS, advice_for, check_store_at_start
 
 WATCH_SECONDS = 2.0
 MAKE_KEY = "Set LINK_KEYS to a key of your own, as `openssl rand -hex 32` makes one."
@@ -73,22 +74,30 @@ class DatabaseGuard:
 
 
 async def watch_for_clone(ports: Ports, report: Callable[[float], None] = lambda _: None) -> None:
-    """Notices if a clone replaces a running program's database, or another database claims the store.
+    """Renews the database's sign of life, and notices if it is a clone, or another database claims the store.
 
-    Runs until it is cancelled. `report` gets 1 while nothing may be deleted, else 0, and NaN if that isn't known.
+    Runs until it is cancelled. `report` gets 1 while deletions wait for a claim, else 0, and NaN if that isn't known.
     """
-    was_shared = False
+    last_hold = None
     while True:
         try:
-            is_shared = await ports.blobs.is_shared(refresh=True)
+            await ports.images.check()
+            hold = await ports.blobs.renew_sign()
         except NotMigrated, Unavailable:
             report(math.nan)
         else:
-            report(is_shared)
-            if is_shared and not was_shared:
-                log.warning(CLONE_FINDING, advice=CLONE_ADVICE)
-            was_shared = is_shared
+            report(hold is not None and hold.needs_claim)
+            if hold is not last_hold:
+                _log_change(hold)
+            last_hold = hold
         await asyncio.sleep(CLONE_WATCH_SECONDS)
+
+
+def _log_change(hold: Hold | None) -> None:
+    if hold is None:
+        log.info("this database has taken over the store, so deletions go on")
+    else:
+        log.warning(HOLD_FINDINGS[hold], advice=advice_for(hold))
 
 
 async def wait_for_database(ports: Ports, stop: asyncio.Event) -> None:

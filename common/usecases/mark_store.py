@@ -15,10 +15,11 @@ import secrets
 from contextlib import suppress
 from enum import Enum, auto
 
+from common.domain.sign_of_life import Hold, Sign
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.ports.blob_store import CLAIM_BYTES, CLAIM_KEY, BlobStore, Bucket
+from common.ports.blob_store import CLAIM_BYTES, CLAIM_KEY, BlobStore, Bucket, sign_key
 
 MARKERS = "used-by"
 # How long a start waits for the markers.
@@ -27,10 +28,21 @@ ADVICE = (
     "Give each installation its own S3_PREFIX, or its own folder. "
     "If the other database is gone for good, run `image-processor claim-bucket` with the same settings or --data."
 )
-CLONE_FINDING = "this database is a copy, or another database has claimed the store, so nothing is deleted or swept"
 CLONE_ADVICE = (
     "Once no other installation uses the store, run `image-processor claim-bucket` with the same settings or --data. "
     "Until then, deletions and erasures wait."
+)
+HOLD_FINDINGS = {
+    Hold.UNCLAIMED: "this database is a copy, or another database has claimed the store, "
+    "so nothing is deleted or swept",
+    Hold.OTHER_IS_ALIVE: "this database is a copy, or a copy has taken over: another one leaves signs of life in the "
+    "store, so nothing is deleted or swept",
+    Hold.WATCHING: "the store's sign of life isn't from this run of the database, so nothing is deleted or swept yet",
+}
+_WATCHING_ADVICE = (
+    "After a restart, a failover or a restore, just keep the service running. It takes over if the sign stays the "
+    "same for five minutes, or for an hour if the database lacks its last changes. "
+    "If this is a copy, give it a store of its own."
 )
 _CONTENT = b"The database with this id keeps its pictures here. See `image-processor claim-bucket --help`.\n"
 
@@ -42,6 +54,10 @@ class Ownership(Enum):
     OWN = auto()
     SHARED = auto()
     FOREIGN = auto()
+
+
+def advice_for(hold: Hold) -> str:
+    return CLONE_ADVICE if hold.needs_claim else _WATCHING_ADVICE
 
 
 async def read_ownership(ports: Ports) -> Ownership:
@@ -124,6 +140,9 @@ async def write_claim(ports: Ports) -> None:
     token = secrets.token_hex(CLAIM_BYTES // 2).encode()
     await ports.upkeep.record_claim(token)
     await ports.blobs.put(Bucket.RAW, CLAIM_KEY, token, "text/plain")
+    # Every database knows the number 0, also one that isn't migrated yet.
+    sign = str(Sign(await ports.upkeep.instance(), 0)).encode()
+    await ports.blobs.put(Bucket.RAW, sign_key(await ports.upkeep.database_id()), sign, "text/plain")
     await ports.upkeep.record_place()
 
 
@@ -142,6 +161,7 @@ async def keep_only_own_marker(ports: Ports) -> int:
 
 async def remove_marker(blobs: BlobStore, database_id: str) -> None:
     """Removes the marker of a database that no longer uses the store. Raises Unavailable."""
+    await blobs.delete(Bucket.RAW, sign_key(database_id))
     await blobs.delete(Bucket.RAW, _marker_of(database_id))
 
 

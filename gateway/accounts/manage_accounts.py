@@ -131,5 +131,13 @@ async def _summary(
         source=source,
         cached_bytes=sum(cached_bytes) if owned else None,
         erasing=erasing,
-        waits_for_claim=erasing and await ports.blobs.is_shared(),
+        waits_for_claim=erasing and await _waits_for_claim(ports),
     )
+
+
+async def _waits_for_claim(ports: Ports) -> bool:
+    """Returns False for a pause that ends by itself, as after a failover."""
+    if not await ports.blobs.is_shared():
+        return False
+    hold = await ports.blobs.deletion_hold()
+    return hold is not None and hold.needs_claim

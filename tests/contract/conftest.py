@@ -49,6 +49,7 @@ TABLES = [
     "worker_reports",
     "backlog_counts",
     "retention_clock",
+    "sign_of_life",
     "retired_results",
     "deletions",
     "total_changes",

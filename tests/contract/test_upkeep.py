@@ -14,6 +14,7 @@ from common.domain.images.entry import Entry
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
+from common.domain.sign_of_life import SignRecord
 from common.domain.sources.variant import VariantId
 from common.ports.upkeep import DueWork, Upkeep
 from common.ports.variant_store import VariantUse
@@ -238,6 +239,21 @@ async def test_a_database_knows_only_its_own_claims(upkeep):
 
     known = [token for token in (b"first", b"second", b"other", b"", b"\0\xff") if await upkeep.has_claim(token)]
     assert known == [b"first", b"second"]
+
+
+async def test_one_of_many_programs_replaces_the_sign_record(upkeep):
+    first = SignRecord(number=1, changed_at=await upkeep.now())
+    second = SignRecord(
+        number=1, changed_at=first.changed_at + HOUR, watched="a 2", watched_for=HOUR, has_seen_life=True
+    )
+
+    for old, new in [(None, first), (first, second)]:
+        assert await upkeep.sign_record() == old
+        replaced = await asyncio.gather(*(upkeep.replace_sign_record(old, new) for _ in range(AT_ONCE)))
+        assert replaced.count(True) == 1
+
+    assert await upkeep.sign_record() == second
+    assert (await upkeep.instance()).isalnum()
 
 
 async def test_programs_that_start_at_once_get_one_database_id(upkeep):

@@ -174,6 +174,12 @@ class FakeBlobStore:
     async def is_shared(self, *, refresh=False):
         return False
 
+    async def deletion_hold(self):
+        return None
+
+    async def renew_sign(self):
+        return None
+
     def _content(self, bucket: Bucket, key: str) -> bytes:
         try:
             return self.objects[bucket, key]

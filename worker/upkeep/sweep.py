@@ -114,7 +114,7 @@ async def _forget_expired_keys(ports: Ports) -> int:
 
 def _spare_objects(suspects: Suspects) -> None:
     """In a shared bucket, an object that this database doesn't know may belong to another installation."""
-    log.warning("nothing swept: the bucket may have another user; if it has none, run image-processor claim-bucket")
+    log.warning("nothing swept: the bucket may have another user; image-processor doctor says what to do")
     suspects.objects = []
     suspects.variant_objects = []
 

@@ -5,10 +5,10 @@ from common.errors import Unavailable
 from common.ports import Ports
 from common.usecases.mark_store import (
     ADVICE,
-    CLONE_ADVICE,
-    CLONE_FINDING,
+    HOLD_FINDINGS,
     MARKERS,
     Ownership,
+    advice_for,
     knows_objects,
     read_ownership,
 )
@@ -22,15 +22,15 @@ async def examine_marker(ports: Ports) -> Finding:
     await ports.blobs.check()
     try:
         ownership = await read_ownership(ports)
-        is_shared = await ports.blobs.is_shared()
+        hold = await ports.blobs.deletion_hold()
     except Unavailable as error:
         detail = f"it can't be read, so nothing is swept: {error.reason}"
         return Finding(level=Grade.WARNING, detail=detail, advice=_RIGHTS_ADVICE)
     has_images = await knows_objects(ports)
 
     is_refused = ownership is Ownership.FOREIGN and not has_images
-    if not is_refused and is_shared:
-        return Finding(level=Grade.WARNING, detail=CLONE_FINDING, advice=CLONE_ADVICE)
+    if not is_refused and hold:
+        return Finding(level=Grade.WARNING, detail=HOLD_FINDINGS[hold], advice=advice_for(hold))
     match ownership:
         case Ownership.OWN:
             return Finding(detail="the store belongs to this database")

@@ -204,6 +204,12 @@ class FileBlobStore:
     async def is_shared(self, *, refresh: bool = False) -> bool:
         return False
 
+    async def deletion_hold(self) -> None:
+        return None
+
+    async def renew_sign(self) -> None:
+        return None
+
     def _path_of(self, bucket: Bucket, key: str) -> str:
         parts = [part for part in key.split("/") if part not in ("", ".")]
         if not parts or key.startswith("/") or ".." in parts or "\0" in key:

@@ -709,6 +709,9 @@ APART |= {"images.lend_placeholders"}
 APART |= {"upkeep.set_retention_clock"}
 # This touches no image. If it is lost, the operator repeats `claim-bucket`.
 APART |= {"upkeep.record_place", "upkeep.record_claim"}
+# These touch no image: see tests/unit/upkeep/test_sign_of_life.py.
+APART |= {"blobs.deletion_hold", "blobs.renew_sign"}
+APART |= {"upkeep.instance", "upkeep.sign_record", "upkeep.replace_sign_record"}
 # tests/chaos/test_process_faults.py kills workers before and after this.
 APART |= {"jobs.complete_batch"}
 

@@ -6,7 +6,7 @@ The revisions in migrations/ create the tables, with their constraints and index
 from datetime import datetime
 from uuid import UUID
 
-from sqlalchemy import BigInteger, Table, Text
+from sqlalchemy import BigInteger, Double, Table, Text
 from sqlmodel import Field, SQLModel
 
 from common.adapters.sql.columns import UtcDateTime
@@ -39,6 +39,19 @@ class DatabaseIdRow(SQLModel, table=True):
     id: int = Field(primary_key=True, sa_type=BigInteger)
     value: str = Field(sa_type=Text)
     place: str | None = Field(sa_type=Text)
+
+
+class SignOfLifeRow(SQLModel, table=True):
+    """The only row has the database's `SignRecord`."""
+
+    __tablename__ = "sign_of_life"
+
+    id: int = Field(primary_key=True, sa_type=BigInteger)
+    number: int = Field(sa_type=BigInteger)
+    changed_at: datetime = Field(sa_type=UtcDateTime)
+    watched: str | None = Field(sa_type=Text)
+    watched_seconds: float = Field(sa_type=Double)
+    has_seen_life: bool
 
 
 class RenderCallRow(SQLModel, table=True):
@@ -113,4 +126,5 @@ RENDER_CALLS: Table = SQLModel.metadata.tables["render_calls"]
 CHORES: Table = SQLModel.metadata.tables["chores"]
 DATABASE_ID: Table = SQLModel.metadata.tables["database_id"]
 RETENTION_CLOCK: Table = SQLModel.metadata.tables["retention_clock"]
+SIGN_OF_LIFE: Table = SQLModel.metadata.tables["sign_of_life"]
 WORKER_REPORTS: Table = SQLModel.metadata.tables["worker_reports"]

@@ -30,15 +30,17 @@ from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.backlog import count_backlog
 from common.adapters.sql.jobs.dispatch import earliest_due
 from common.adapters.sql.jobs.scheduler import ONE, lowest_turn
+from common.adapters.sql.jobs.sign_record import replace_sign_record, sign_record
 from common.adapters.sql.jobs.tables import CHORES, RETENTION_CLOCK
 from common.adapters.sql.schema.collation import databases_with_changed_collation
-from common.adapters.sql.schema.database_id import database_id, record_place
+from common.adapters.sql.schema.database_id import current_instance, database_id, record_place
 from common.adapters.sql.sources.pins import IS_PINNED
 from common.adapters.sql.sources.tables import VARIANTS
 from common.domain.events.event import EventType
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.entry import Entry
 from common.domain.images.rendition import ImageStatus
+from common.domain.sign_of_life import SignRecord
 from common.domain.sources.variant import VariantId
 from common.domain.wrong_clock import RetentionClock
 from common.ports.upkeep import Backlog, DueWork, Standby
@@ -183,6 +185,15 @@ class SqlUpkeep:
     async def has_claim(self, token: bytes) -> bool:
         claims = select(CHORES.c.name).where(CHORES.c.name == CLAIM + token.hex())
         return (await self._db.execute(claims)).first() is not None
+
+    async def instance(self) -> str:
+        return await current_instance(self._db)
+
+    async def sign_record(self) -> SignRecord | None:
+        return await sign_record(self._db)
+
+    async def replace_sign_record(self, old: SignRecord | None, new: SignRecord) -> bool:
+        return await replace_sign_record(self._db, old, new)
 
     async def was_transferred(self) -> bool:
         receipts = select(CHORES.c.name).where(CHORES.c.name.startswith(TRANSFERRED)).limit(1)

@@ -3,15 +3,20 @@
 Copies and backups of a database share its id. A place is the server's system identifier and the database's OID. A
 physical standby has both of its primary, and no address is part of them. A dump, a template, logical replication and
 `pg_upgrade` bring the recorded place along to a database in which at least one of them differs.
+
+An instance is a database on one running server. A standby or a snapshot has its original's place, but not its instance.
 """
 
+import hashlib
+import platform
+from pathlib import Path
 from uuid import uuid4
 
 from sqlalchemy import select, text, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.tables import DATABASE_ID
-from common.errors import FolderNotMigrated
+from common.errors import FolderNotMigrated, Unavailable
 
 # Every role may call the function, unless a provider has revoked that. PostgreSQL checks the right even in a branch
 # that it doesn't take, so the call needs a statement of its own.
@@ -20,6 +25,11 @@ SELECT oid::bigint AS oid,
     has_function_privilege(to_regprocedure('pg_catalog.pg_control_system()')::oid, 'EXECUTE') AS may_identify_server
 FROM pg_database WHERE datname = current_database()""").columns()
 _SERVER = text("SELECT system_identifier FROM pg_catalog.pg_control_system()").columns()
+_INSTANCE = text("""
+SELECT oid::text || '/' || extract(epoch FROM pg_postmaster_start_time())::text
+FROM pg_database WHERE datname = current_database()""").columns()
+_FILE = text("SELECT file FROM pragma_database_list WHERE name = 'main'")
+_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 async def database_id(database: Database) -> str:
@@ -59,6 +69,28 @@ async def record_place(database: Database) -> None:
     if database.is_postgres:
         await _id_in_table(database)
         await database.execute(update(DATABASE_ID).values(place=await _current_place(database)))
+
+
+async def current_instance(database: Database) -> str:
+    """Returns a hash of what tells this running database from its snapshots and standbys."""
+    if database.is_postgres:
+        instance = (await database.execute(_INSTANCE)).scalar_one()
+    else:
+        instance = _instance_of_file(Path((await database.scan(_FILE)).scalar_one()))
+    return hashlib.sha256(instance.encode()).hexdigest()[:32]
+
+
+def _instance_of_file(file: Path) -> str:
+    """A disk's snapshot keeps the inode number, but it is another device, or is used on another machine."""
+    try:
+        machine = _BOOT_ID.read_text(encoding="ascii")
+    except OSError:  # Only Linux has it.
+        machine = platform.node()
+    try:
+        found = file.stat()
+    except OSError as error:
+        raise Unavailable("database", f"cannot read {file}: {error.strerror}") from error
+    return f"{machine}/{found.st_dev}/{found.st_ino}"
 
 
 async def _current_place(database: Database) -> str:
