@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.support.forked import ForkedServer
-from tests.support.leaks.scene import source_settings
+from tests.support.leaks.service import source_settings
 from tests.support.nginx import nginx_before
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until

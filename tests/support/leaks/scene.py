@@ -156,8 +156,11 @@ class Scene:
 
     def run_client(self, *arguments: str) -> Ended:
         """Runs a command that uses the API."""
-        token = self.stack.as_user()["Authorization"].removeprefix("Bearer ")
-        return self._run(arguments, ["--url", self.stack.url, "--api-key", token])
+        if self.stack.embedded:
+            login = ["--api-key", self.stack.token()]
+        else:
+            login = ["--user", "user", "--password", "password"]
+        return self._run(arguments, ["--url", self.stack.url, *login])
 
     def run_on_database(self, *arguments: str) -> Ended:
         """Runs a command that works on the database, for this seed's images."""
