@@ -17,7 +17,6 @@ from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, h
 from tests.browser.interception import intercept
 from tests.browser.services import embedded, emptied
 from tests.support import pictures
-from tests.support.commands import run_command
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM
 
@@ -269,7 +268,8 @@ def test_only_a_forced_purge_shows_a_trashed_file_again(shop, origin, tmp_path):
     shop.http.patch(image["links"]["self"], headers=shop.as_user(), json={"trashed": True}).raise_for_status()
 
     for options, status in (((), 404), (("--force",), 200)):
-        assert run_command("purge", "--url", shop.url, shop.url + path, *options, cwd=tmp_path).returncode == 0
+        command = [PROGRAM, "purge", "--url", shop.url, shop.url + path, *options]
+        subprocess.run(command, check=True, capture_output=True, cwd=tmp_path, timeout=60)
         assert shop.http.get(path).status_code == status
 
 

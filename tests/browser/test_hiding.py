@@ -171,7 +171,7 @@ def test_an_upload_of_the_same_name_uncovers_only_if_the_user_agrees(page, stack
     expect(anyway).to_be_visible()
     assert [each["id"] for each in listed(stack, "gate")] == [old["id"]]
     anyway.click()
-    wait_until(lambda: read(stack, old)["former_key"] == "gate.png")
+    wait_until(lambda: read(stack, old)["former_key"] == "gate.png", "the replacement")
 
 
 def test_a_replacement_keeps_its_blurred_first_size_if_another_size_does_not_fit(page, stack):

@@ -137,7 +137,7 @@ def test_a_damaged_file_is_sent_once_and_reported_each_time(embedded_stack: Stac
 
 def test_a_file_that_fails_is_stored_once_and_tried_again(embedded_stack, tmp_path):
     # given a text that no font can draw
-    write(tmp_path / "no-font.jpg", photo_jpeg(64, 48))
+    write(tmp_path / "no-font.jpg", photo_jpeg(67, 43))
     options = ["no-font.jpg", "--processing", "text:\U0010fffd"]
     user = embedded_stack.as_user()
 
@@ -157,9 +157,11 @@ def test_a_file_that_fails_is_stored_once_and_tried_again(embedded_stack, tmp_pa
     assert after["id"] == before["id"]
     assert after["updated_at"] > before["updated_at"]
 
-    # and a new image takes the place of one in the trash
+    # and a new image takes the place of one in the trash only if the user asks for it
     embedded_stack.http.patch(after["links"]["self"], headers=user, json={"trashed": True}).raise_for_status()
-    assert push(embedded_stack, tmp_path, *options).stderr == first.stderr
+    assert "skipped" in push(embedded_stack, tmp_path, *options).stderr
+    assert stored() == []
+    assert push(embedded_stack, tmp_path, *options, "--include-closed").stderr == first.stderr
     [new] = stored()
     assert new["id"] != before["id"]
 
