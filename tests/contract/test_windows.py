@@ -65,7 +65,7 @@ async def test_a_window_opens_and_closes_by_itself_also_in_memory(alice):
 
 async def test_no_response_may_be_cached_beyond_the_next_edge(images):
     async with publishing(images, fallback="none.jpg", files=["pdf"]) as alice:
-        alice.origin.files |= {"none.jpg": NEW, "a.pdf": b"%PDF"}
+        alice.origin.files |= {"none.jpg": NEW, "a.pdf": OLD}
         ending = await alice.upload(key="shop/a.pdf", public_until=after(seconds=30))
         embargoed = await alice.upload(public_from=after(seconds=30))
 

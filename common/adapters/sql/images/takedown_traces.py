@@ -67,7 +67,7 @@ async def bearing_marks(db: Database, mark_ids: Sequence[UUID], limit: int) -> l
     return found
 
 
-def _selecting_trashed(hidden_file: HiddenFile) -> Select[Any]:
+def _selecting_trashed(hidden_file: HiddenFile) -> Select[*tuple[Any, ...]]:
     """Selects the trashed images of the file, those that went along with them, and the trashed versions of its key."""
     is_bound = _C.owner == hidden_file.owner
     if hidden_file.binds_all:

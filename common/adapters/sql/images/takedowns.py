@@ -172,8 +172,8 @@ async def _lock_followers(connection: AsyncConnection, images: Sequence[Upload])
         is_of_keys = column.in_([key for _, key in leaders]) & tuple_(_C.owner.concat(""), column).in_(list(leaders))
         following = select(_C.id, _C.owner, column).where(is_indexed, is_of_keys, _C.trashed_at.is_(None), ~IS_COPY)
         if leaders:
-            for image_id, owner, key in await connection.execute(locking(following)):
-                followers[image_id] = leaders[owner, key]
+            for row in (await connection.execute(locking(following))).mappings():
+                followers[row["id"]] = leaders[row["owner"], row[column.name]]
     return followers
 
 
