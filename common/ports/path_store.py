@@ -78,7 +78,8 @@ class PathStore(Protocol):
         """Whether a repeated import of this file would publish what its owner has closed.
 
         That is so if the key's path remembers the file, and no upload of it has the key. It is also so if the owner has
-        the file only in the trash, or had it there when that was emptied.
+        the file only in the trash, or had it there when that was emptied. A file that was moved away from the key is
+        closed unless the owner still has it plain and public.
 
         A hidden file doesn't count. Every upload of it is refused, with an error that says how to lift that.
         """

@@ -115,3 +115,12 @@ async def test_an_import_skips_what_the_account_has_trashed_under_any_key(alice,
 
     await alice.upload(key="shop/again.jpg")
     assert await imported(alice, key=key) is True
+
+
+async def test_an_import_skips_a_file_that_was_moved_away_and_then_embargoed(alice):
+    image = await alice.upload()
+    await move(alice, image)
+    await alice.change(image, public_from=after(days=1))
+    assert await imported(alice) == "trashed-file"
+    assert await imported(alice, key="shop/never-there.jpg") is True
+    assert await imported(alice) is True

@@ -10,7 +10,13 @@ from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.events.log import inserting_invalidation, invalidation_row
-from common.adapters.sql.images.closed_files import FORGETTING_FILE, file_at, records_of_leaving, remembering
+from common.adapters.sql.images.closed_files import (
+    FORGETTING_FILE,
+    file_at,
+    record_of_move,
+    records_of_leaving,
+    remembering,
+)
 from common.adapters.sql.images.conversions import label_columns, to_images
 from common.adapters.sql.images.hidden_files import FORBIDDING_ID, file_parameters
 from common.adapters.sql.images.locks import LOCKING_KEYS, key_names, locking, selecting_keys
@@ -146,6 +152,8 @@ class ChangeSteps:
         if changed.key == image.key and not is_trashing:
             return
         added, ended = records_of_leaving([image], is_trashing=is_trashing)
+        if image.key and not is_trashing:
+            added.append(record_of_move(image, image.key))
         if changed.key:
             ended.append(file_at(image, changed.key))
         if ended:

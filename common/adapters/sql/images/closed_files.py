@@ -4,25 +4,25 @@ A record outlasts its image, the trash and its account. It ends when an image of
 path, or when the path is purged by force. An upload of the file ends it too, but only once that upload leaves the path
 open again. No origin is asked until then, so storing an upload needs no further statement.
 
-A file that is deleted from the trash is remembered for its whole account, which only a repeated import asks about.
+Only a repeated import asks about two further kinds of record: of a file that was deleted from the account's trash, and
+of one that was moved away from a key.
 """
 
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
-from sqlalchemy import ColumnElement, Insert, Text, bindparam, delete, exists, or_, select
+from sqlalchemy import ColumnElement, Insert, Text, bindparam, delete, exists
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IS_COPY, TRASHED_FILES
+from common.adapters.sql.images.tables import TRASHED_FILES
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.images.image import Image, Original, Upload
 from common.domain.visibility.closing import leaves_closed
 
-_C = IMAGES.c
 _T = TRASHED_FILES.c
 # Stands for the account as a whole. No image key is empty.
-_ANY_KEY = ""
+ANY_KEY = ""
 FORGETTING_FILE = delete(TRASHED_FILES).where(
     _T.key_digest == bindparam("of_digest", type_=Text), _T.sha256 == bindparam("of_sha256", type_=Text)
 )
@@ -74,27 +74,27 @@ async def remember_trashed_versions(
 async def remember_deleted(db: Database, connection: AsyncConnection, images: Sequence[Image]) -> None:
     """Updates the records of the paths and the accounts that lose these images."""
     records = records_of_leaving(images, is_trashing=False)
-    records.added.extend(_record(each, _ANY_KEY) for each in images if each.is_trashed and not each.is_copy)
+    records.added.extend(_record(each, ANY_KEY) for each in images if each.is_trashed and not each.is_copy)
     await _write(db, connection, records)
 
 
 async def forget_path(db: Database, owner: str, key: str) -> None:
-    await db.execute(delete(TRASHED_FILES).where(_T.key_digest == key_digest(owner, key)))
+    digests = key_digest(owner, key), key_digest(owner, moved_from(key))
+    await db.execute(delete(TRASHED_FILES).where(_T.key_digest.in_(digests)))
 
 
-async def is_closed(db: Database, owner: str, key: str | None, sha256: str) -> bool:
-    """See `PathStore.is_closed`."""
+def record_of_move(image: Original, key: str) -> dict[str, Any]:
+    """Returns the parameters of `remembering` for an upload that is moved away from the key."""
+    return _record(image, moved_from(key))
 
-    def is_remembered(at_key: str) -> ColumnElement[bool]:
-        return exists().where(_T.key_digest == key_digest(owner, at_key), _T.sha256 == sha256)
 
-    has_upload = exists().where(_C.sha256 == sha256, _C.owner == owner, ~_C.deleted, ~IS_COPY)
-    was_trashed = or_(has_upload.where(_C.trashed_at.is_not(None)), is_remembered(_ANY_KEY))
-    closed = was_trashed & ~has_upload.where(_C.trashed_at.is_(None))
-    if key:
-        closed |= is_remembered(key) & ~has_upload.where(_C.key == key)
-    is_hidden_file = exists().where(HIDDEN_FILES.c.owner == owner, HIDDEN_FILES.c.sha256 == sha256)
-    return bool((await db.execute(select(closed & ~is_hidden_file))).scalar())
+def moved_from(key: str) -> str:
+    """Returns the name under which moves are remembered. No image key has a control code."""
+    return f"\0{key}"
+
+
+def is_remembered(owner: str, key: str, sha256: str) -> ColumnElement[bool]:
+    return exists().where(_T.key_digest == key_digest(owner, key), _T.sha256 == sha256)
 
 
 def _record(image: Original, key: str) -> dict[str, Any]:

@@ -14,6 +14,7 @@ from common.adapters.sql.images.conversions import copy_columns, to_upload
 from common.adapters.sql.images.image_keys import lock_holder, retire_copy, withdraw_copy
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
 from common.adapters.sql.images.viewed import STANDING, to_viewed
+from common.adapters.sql.sources import repeated_imports
 from common.adapters.sql.sources.findings import NEVER, OF_SHA256, parameters_of, record_finding, this_moment
 from common.adapters.sql.sources.refusals import (
     IS_BLOCKED,
@@ -70,7 +71,7 @@ class SqlPathStore:
         return {row["sha256"] for row in rows}
 
     async def is_closed(self, owner: str, key: str | None, sha256: str) -> bool:
-        return await closed_files.is_closed(self._db, owner, key, sha256)
+        return await repeated_imports.is_closed(self._db, owner, key, sha256)
 
     async def forget_closed(self, owner: str, key: str) -> None:
         await closed_files.forget_path(self._db, owner, key)
