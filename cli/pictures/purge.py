@@ -12,6 +12,8 @@ from cli.running import finishes
 from common.config.settings import Settings
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
+_ADVICE = "A purge covers one file, and no folder. To show a file again that you have closed there, add --force."
+
 
 async def run_purge(
     settings: Settings, url: str | None, login: Login, pictures: Sequence[str], stop: asyncio.Event, *, force: bool
@@ -36,7 +38,7 @@ async def _purge_all(client: AsyncClient, pictures: Sequence[str], *, force: boo
             tags = await client.purge(picture, force=force)
             typer.echo(" ".join([picture, *tags]))
             if not force and all(tag.startswith("k-") for tag in tags):  # an image's tag is its id
-                typer.echo(f"Nothing was stored for {picture}. A purge covers one file, and no folder.", err=True)
+                typer.echo(f"Nothing was stored for {picture}. {_ADVICE}", err=True)
         except Refused as error:
             has_failed = True
             typer.echo(f"Not purged: {picture}: {error.detail}", err=True)

@@ -36,6 +36,9 @@ from gateway.sources.resolve_path import TIMEOUT_SECONDS
 from gateway.sources.show_picture import SourcePictures
 
 NO_SOURCE = "None of your sources has this {}. Only a source's owner and admins may purge its pictures."
+NOTHING_STORED = "Nothing was stored for this path. A purge covers one file, and no folder."
+CLOSED_FILE = "A file that you have trashed, redacted or embargoed here stays out. To show it again, purge with force."
+HIDING_COPY = "The path's image {} hides something, so a changed file isn't shown until you delete that image."
 # One purge covers at most this many copies by query.
 MAX_COPIES = 100
 COPIES_AT_ONCE = 4
@@ -57,10 +60,10 @@ class Target(NamedTuple):
 
 
 class Purged(NamedTuple):
-    """The result of a purge: the cache tags of the paths and their images, and whether any path had an image."""
+    """The cache tags of the purged paths and their images, and what the caller may not expect of the result."""
 
     tags: list[str]
-    had_image: bool
+    detail: str | None
 
 
 class Fetched(NamedTuple):
@@ -111,7 +114,21 @@ async def purge_path(
         purged_ids.update(image_ids)
         tags += tags_to_purge(link_keys, target.path.source.owner, image_ids, keys)
         log.info("path purged", source=target.path.source.name, images=len(image_ids))
-    return Purged(tags=list(dict.fromkeys(tags)), had_image=bool(purged_ids))
+    detail = await _what_stays_closed(ports, targets) or (None if purged_ids else NOTHING_STORED)
+    return Purged(tags=list(dict.fromkeys(tags)), detail=detail)
+
+
+async def _what_stays_closed(ports: Ports, targets: list[Target]) -> str | None:
+    """Returns why a purged path may still not show its origin's file, and what would end that."""
+    for target in targets:
+        state = await ports.paths.look_up(target.path.source.owner, target.path.key)
+        if state.has_upload:
+            continue
+        if state.holder and state.holder.standing.bindings:
+            return HIDING_COPY.format(state.holder.id)
+        if state.remembers_files:
+            return CLOSED_FILE
+    return None
 
 
 async def fetch_targets(client: Client, pictures: SourcePictures, targets: list[Target]) -> list[Fetched]:

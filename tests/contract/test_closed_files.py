@@ -35,7 +35,8 @@ async def replace_and_move(alice, _image):
 
 
 async def purge(alice, **options):
-    (await alice.http.post("/api/v1/purges", json={"url": CAT} | options, headers=ALICE)).raise_for_status()
+    response = await alice.http.post("/api/v1/purges", json={"url": CAT} | options, headers=ALICE)
+    return response.raise_for_status().json()["detail"]
 
 
 async def at_path(alice):
@@ -55,7 +56,7 @@ async def imported(alice, **form):
 )
 async def test_a_file_stays_out_of_the_path_that_it_has_left_closed(alice, closing, leave):
     await leave(alice, await alice.upload(**CLOSINGS[closing]))
-    await purge(alice)
+    assert "purge with force" in await purge(alice)
     assert await at_path(alice) == 404
     assert await imported(alice) == "trashed-file"
 

@@ -17,7 +17,6 @@ from gateway.sources.purge_path import NO_SOURCE, fetch_targets, purge_path, tar
 from gateway.state import InGateway
 
 PURGES = "/api/v1/purges"
-NOTHING_STORED = "Nothing was stored for this path. A purge covers one file, and no folder."
 LONGEST_URL = 16_384
 MAX_BODY_BYTES = 2 * LONGEST_URL
 
@@ -51,7 +50,9 @@ class PurgeResource(BaseModel):
     """The result of a purge. `tags`: the cache tags of the path and its image, as in `Cache-Tag`."""
 
     tags: list[str]
-    detail: str | None = Field(None, description="set if nothing was stored for this path")
+    detail: str | None = Field(
+        None, description="set if nothing was stored for this path, or a file stays closed there"
+    )
     fetched: list[FetchedPath] = Field([], description="empty without `fetch`")
 
 
@@ -87,7 +88,7 @@ Your work stays."""
     fetched = await fetch_targets(HttpRequester(request), gateway.sources, targets) if body.fetch else []
     resource = PurgeResource(
         tags=purged.tags,
-        detail=None if purged.had_image else NOTHING_STORED,
+        detail=purged.detail,
         fetched=[FetchedPath(owner=each.owner, image_id=each.image_id) for each in fetched],
     )
     return json_response(resource, {"Cache-Control": "no-store"})
