@@ -9,7 +9,7 @@ import httpx
 
 from common.config.settings import Settings
 from common.runtime.connections import DIRECT
-from tests.support.keycloak_realm import KeycloakRealm
+from tests.support.access.keycloak_realm import KeycloakRealm
 
 # Longer than a benchmark, so that Keycloak checks no password while CPU time is counted.
 TOKEN_SECONDS = 3600

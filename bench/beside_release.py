@@ -19,7 +19,7 @@ from bench.camera_photos import phone_photo, progressive_photo
 from bench.installed import OURS
 from bench.results import show, write_results
 from bench.steps import STEPS, TURNS, compared, make_jpegs
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 from tests.support.released import LAST_RELEASE
 from tests.support.released.record import install
 

@@ -6,7 +6,7 @@
 import numpy as np
 from PIL import Image
 
-from tests.support.pictures import exif_block, jpeg, photo, with_exif
+from tests.support.files.pictures import exif_block, jpeg, photo, with_exif
 from worker.imaging.decoding.icc_profiles import display_p3
 
 _SIZE = 4080, 3072

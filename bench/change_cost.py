@@ -20,7 +20,7 @@ from bench.results import show, write_rows
 from bench.running import THIS_CHECKOUT, stopped_by_signals
 from bench.upload_cost import Side, cpu_seconds, serve_side, stack_side
 from common.resources import IMAGES
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 
 ROUNDS = 4
 IMAGES_PER_ROUND = 40

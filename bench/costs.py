@@ -20,7 +20,7 @@ from common.domain.processings.size_limits import check_size
 from common.domain.steps import STEPS
 from common.formats import Format, Limits
 from common.formats.kinds import DECODING_MILLISECONDS
-from tests.support.pictures import photo
+from tests.support.files.pictures import photo
 from worker.imaging.decoding import decode
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode

@@ -21,7 +21,7 @@ from bench.results import show, write_results
 from bench.running import running
 from bench.services import FAR_MS, NEAR_MS
 from bench.systems import Clients, OurSystem, System, celery
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 
 # Far away, an image takes a quarter of a second. So this many clients allow 128 images a second.
 IN_FLIGHT = 32

@@ -19,11 +19,11 @@ from rich.table import Column, Table
 from bench import processes
 from bench.results import median_ratio, show, write_results
 from bench.running import stopped_by_signals
-from tests.support.nginx import NGINX
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.nginx import NGINX
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.sockets import free_port
-from tests.support.stack import OneServer, Process
+from tests.support.running.stack import OneServer, Process
+from tests.support.servers.sockets import free_port
 
 STALLED = 200
 _FILM = "/s/media/film.mp4"

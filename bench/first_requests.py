@@ -25,7 +25,7 @@ from bench.running import running
 from bench.server import one_server
 from bench.services import server_processes
 from bench.visits import BEHIND_SECONDS, Meter, ask, check, measure_idle
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 
 PICTURES = {"12 megapixels": (4000, 3000), "1920 × 1280": (1920, 1280)}
 THUMBOR = "thumbor"

@@ -19,8 +19,8 @@ from rich.table import Column, Table
 from bench.results import show, write_results
 from bench.running import Running, running
 from bench.systems import OurSystem
-from tests.support import wire
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
+from tests.support.servers import wire
 
 SIZES = (1, 4, 16, 40)
 BACKLOG_PER_WORKER = 5

@@ -9,8 +9,8 @@ from pathlib import Path
 import numpy as np
 from PIL import Image, ImageChops, ImageDraw, ImageFont, ImageOps
 
-from tests.support.pictures import jpeg, photo
-from tests.support.profiles import DISPLAY_P3, matrix_profile
+from tests.support.files.pictures import jpeg, photo
+from tests.support.files.profiles import DISPLAY_P3, matrix_profile
 
 Size = tuple[int, int]
 TINY = (640, 480)

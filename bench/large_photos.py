@@ -17,7 +17,7 @@ from bench.results import show
 from common.config.settings import load
 from common.domain.processings.processing import parse
 from common.formats import Size
-from tests.support.pictures import photo
+from tests.support.files.pictures import photo
 from worker.pool.renderer import RenderPool
 
 AT_ONCE = 4

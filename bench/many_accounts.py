@@ -24,7 +24,7 @@ from bench.results import median_ratio, show, write_results
 from common.config.settings import load
 from common.domain.processings.processing import parse
 from common.ports.renderer import Renderer, ResultBuffer
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 from worker.app import open_renderer
 
 TURNS = 7

@@ -17,7 +17,7 @@ from bench.results import show, write_results
 from bench.running import running
 from bench.server import one_server, upload
 from bench.systems import OurSystem, System, celery
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 
 UPLOADS = 12
 QUICK_UPLOADS = 2

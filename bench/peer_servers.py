@@ -10,7 +10,7 @@ from pathlib import Path
 from bench import processes
 from bench.installed import IMGPROXY, THUMBOR
 from tests.support.polling import wait_until
-from tests.support.stack import Process, free_port
+from tests.support.running.stack import Process, free_port
 
 
 @contextmanager

@@ -38,7 +38,7 @@ from bench.services import server_processes
 from bench.systems import MANY_ACCOUNTS, PLAIN_CELERY, SAME_JOB, WAITING, Clients, System, ours, rivals
 from bench.weight import score_against
 from common.config.settings import load
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 PROCESSES = ("gateway", "worker", "postgres", "rabbitmq", "redis", "minio", "keycloak")
 RIVALS = (PLAIN_CELERY, SAME_JOB)

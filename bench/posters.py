@@ -21,7 +21,7 @@ from rich.table import Column, Table
 
 from bench.results import median_ratio, show, write_results
 from common.formats import Limits, Size
-from tests.support.pictures import photo
+from tests.support.files.pictures import photo
 from worker.imaging.decoding import video
 
 TURNS = 5

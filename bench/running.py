@@ -22,7 +22,7 @@ from bench.services import own_names
 from common.config.settings import Settings, load
 from common.runtime.connections import DIRECT
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Process, free_port
+from tests.support.running.stack import PROGRAM, Process, free_port
 
 # Of the demo realm's, which are good for a few minutes.
 TOKEN_SECONDS = 60

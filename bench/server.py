@@ -30,9 +30,9 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.ports.blob_store import Bucket
 from common.resources import IMAGES
 from common.runtime.connections import DIRECT
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 from tests.support.polling import wait_until
-from tests.support.stack import Process, free_port
+from tests.support.running.stack import Process, free_port
 
 Figures = dict[str, float]
 UPLOADERS = 4

@@ -31,8 +31,8 @@ from common.ports.blob_store import Bucket
 from common.runtime.connections import DIRECT
 from common.wiring import migrate, sql_stores
 from tests.support.polling import wait_until
-from tests.support.programs import services_path
-from tests.support.stack import Process, free_port
+from tests.support.running.stack import Process, free_port
+from tests.support.servers.programs import services_path
 
 # The tests use the higher numbers.
 REDIS_NUMBERS = range(12, 0, -1)

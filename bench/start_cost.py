@@ -17,7 +17,7 @@ from rich.console import Console
 from rich.table import Column, Table
 
 from bench.results import median_ratio, show, write_rows
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 TURNS = 10
 CHECKOUT = Path(__file__).parents[1]

@@ -20,7 +20,7 @@ from rich.table import Column, Table
 
 from bench.installed import LIBVIPS, OURS, Peer
 from bench.results import show, write_results
-from tests.support.pictures import jpeg, photo, png
+from tests.support.files.pictures import jpeg, photo, png
 
 TURNS = 11
 # bench/peers/vips.py has an equivalent of each.

@@ -29,7 +29,7 @@ from common.adapters.redis.notifier import CHANNEL
 from common.config.settings import Settings, load
 from common.runtime.connections import DIRECT
 from tests.support.polling import wait_until
-from tests.support.stack import Process, free_port
+from tests.support.running.stack import Process, free_port
 
 WAIT_SECONDS = 30
 MANY_ACCOUNTS = f"ours, {ACCOUNTS} accounts"

@@ -12,7 +12,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bench.size.bulk_load import bulk_load
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TOTALS
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 
 OWNER = "bench"
 WIDTH = 64

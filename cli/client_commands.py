@@ -288,10 +288,10 @@ The old image
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options or an unreadable list, \
 130 after Ctrl-C."""
     from cli.api.api_client import choose_login
-    from cli.moving.importing.columns import ListOptions
     from cli.moving.importing.command import run_import
-    from cli.moving.importing.inputs import open_source
+    from cli.moving.importing.lists.columns import ListOptions
     from cli.moving.importing.options import ImportOptions
+    from cli.moving.importing.sources.inputs import open_source
     from cli.moving.push.command import requested_renditions, requested_tags
     from common.config.settings import load
     from common.domain.delivery.link import slashes_to_bars

@@ -42,7 +42,7 @@ def settings_for(data: Path | None) -> Settings:
 
     Raises WrongConfiguration if the folder has no database.
     """
-    from cli.embedded.settings import folder_settings
+    from cli.one_process.settings import folder_settings
     from common.config.settings import load
 
     data = data or default_server_folder()
@@ -61,9 +61,9 @@ def signing_settings(data: Path | None) -> Settings:
 
     Raises WrongConfiguration if only the development key is left, and the installation isn't `standalone`.
     """
-    from cli.embedded.served_folder import was_used_by_serve
-    from cli.embedded.server_settings import configured_settings
-    from cli.embedded.settings import embedded_settings
+    from cli.one_process.served_folder import was_used_by_serve
+    from cli.one_process.server_settings import configured_settings
+    from cli.one_process.settings import embedded_settings
 
     configured = configured_settings()
     has_link_keys = "link_keys" in configured.model_fields_set
@@ -79,7 +79,7 @@ def signing_settings(data: Path | None) -> Settings:
 
 def _default_standalone_folder(configured: Settings) -> Path | None:
     """Returns DATA_DIR, and tells the user so, if only `standalone` has used it and POSTGRES_URL isn't set."""
-    from cli.embedded.settings import is_standalone_folder
+    from cli.one_process.settings import is_standalone_folder
 
     data = configured.data_dir
     if "postgres_url" in configured.model_fields_set or not is_standalone_folder(data):
@@ -93,8 +93,8 @@ def default_server_folder() -> Path | None:
 
     That is DATA_DIR, if `serve` has used it and POSTGRES_URL isn't set. Otherwise there is none.
     """
-    from cli.embedded.served_folder import was_used_by_serve
-    from cli.embedded.server_settings import configured_settings, data_folder
+    from cli.one_process.served_folder import was_used_by_serve
+    from cli.one_process.server_settings import configured_settings, data_folder
 
     configured = configured_settings()
     data = data_folder(configured)

@@ -161,9 +161,9 @@ def standalone(
     """Try everything in one process, on this machine alone.
 
     It needs no other service, and logs a demo user in. For production, use `serve`."""
-    from cli.embedded.free_port import announce_free_port, port_of
-    from cli.embedded.settings import embedded_settings
-    from cli.embedded.source_options import with_sample_source, with_trial_sources
+    from cli.one_process.free_port import announce_free_port, port_of
+    from cli.one_process.settings import embedded_settings
+    from cli.one_process.source_options import with_sample_source, with_trial_sources
     from cli.running import run
     from cli.server.standalone import run_standalone
     from common.config.overridden_settings import warn_of_overridden
@@ -280,7 +280,7 @@ uses DATA_DIR,
     Exits with 1 if a check failed."""
     import asyncio
 
-    from cli.embedded.source_options import with_named_and_recorded_sources
+    from cli.one_process.source_options import with_named_and_recorded_sources
     from cli.server.doctor.command import run_doctor, running_embedded_folder
 
     settings = quiet_settings(data or running_embedded_folder())

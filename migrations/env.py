@@ -11,7 +11,7 @@ from alembic.operations import Operations
 from alembic.runtime.migration import MigrationContext, MigrationInfo
 from sqlalchemy import Connection
 
-from common.adapters.sql.images.search_index import select_index
+from common.adapters.sql.images.listing.search_index import select_index
 from common.adapters.sql.schema.metadata import METADATA
 from common.observability.telemetry import log
 from migrations import online

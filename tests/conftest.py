@@ -26,9 +26,9 @@ from gateway.images.new_files import NEW_FILES
 # A failed assertion there then shows its values. This must come before the package is imported.
 pytest.register_assert_rewrite("tests.support")
 
-from tests.support.databases import TEMPLATES  # noqa: E402
-from tests.support.programs import missing  # noqa: E402
-from tests.support.stand_in_issuer import running_stand_in  # noqa: E402
+from tests.support.access.stand_in_issuer import running_stand_in  # noqa: E402
+from tests.support.servers.databases import TEMPLATES  # noqa: E402
+from tests.support.servers.programs import missing  # noqa: E402
 from tests.support.stories import has_test_for_every_change, is_for_every_change  # noqa: E402
 
 # The same examples in every run, however busy the machine is.

@@ -18,7 +18,7 @@ import yaml
 
 from bench.installed import ROOT
 from tests.support.polling import eventually
-from tests.support.stack import Process, free_port
+from tests.support.running.stack import Process, free_port
 
 COMPONENT = ROOT / "k8s/components/backlog-hpa"
 KUBERNETES_VERSION = "1.34"

@@ -14,9 +14,9 @@ from aiohttp import web
 
 from bench.autoscale.cluster import COMPONENT, START_SECONDS, Cluster, responds
 from bench.installed import ROOT
-from tests.support.certified_server import certified
 from tests.support.polling import eventually
-from tests.support.stack import Process, free_port
+from tests.support.running.stack import Process, free_port
+from tests.support.servers.certified_server import certified
 
 GROUP = "external.metrics.k8s.io"
 VERSION = "v1beta1"

@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 from bench import processes
-from tests.support.forked import ForkedProcess, run_program
-from tests.support.sockets import free_port
+from tests.support.running.forked import ForkedProcess, run_program
+from tests.support.servers.sockets import free_port
 
 
 def _run_with_plugins(arguments: list[str], environment: dict[str, str], log: Path) -> None:

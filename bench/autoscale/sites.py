@@ -12,7 +12,7 @@ from bench.running import FOR_BENCHMARKS, run_command
 from bench.services import addresses, own_names, own_redis
 from common.config.settings import load
 from tests.support.chaos.proxy import Proxy
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 
 UPLOADER = "shop"
 SOURCE = "pictures"

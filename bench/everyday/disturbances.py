@@ -19,8 +19,8 @@ from bench.running import Running
 from bench.spike.clients import Request, at_moments, at_random, kept_connection, send
 from bench.spike.requests import get, uploads
 from common.resources import IMAGES
-from tests.support.pictures import coloured_pdf
-from tests.support.sockets import Server
+from tests.support.files.pictures import coloured_pdf
+from tests.support.servers.sockets import Server
 
 # A disturbance ends with its scenario, and at the latest after this time.
 MAX_SECONDS = 60

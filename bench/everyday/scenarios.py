@@ -36,7 +36,7 @@ from bench.everyday.uploads import client_of, large_photo, main_job, small_photo
 from bench.everyday.verdict import Figures, of_pages, of_replies
 from bench.spike.clients import Reply, at_moments, at_random, kept_connection, random_moments
 from bench.spike.requests import uploads
-from tests.support.stack import Process
+from tests.support.running.stack import Process
 
 Scenario = Callable[[Site], Awaitable[Figures]]
 RENDER_MS = 200

@@ -17,7 +17,7 @@ from bench.spike.clients import Request
 from bench.spike.requests import LINK_KEY
 from common.config.settings import Settings, load
 from tests.support.released.beside import program_of
-from tests.support.sockets import free_port
+from tests.support.servers.sockets import free_port
 
 OWNER = "shop"
 # The owner's two sources.

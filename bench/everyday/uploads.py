@@ -12,7 +12,7 @@ from bench.everyday.sites import Site
 from bench.spike.clients import Reply
 from common.resources import IMAGES
 from common.runtime.connections import DIRECT
-from tests.support.pictures import coloured_pdf, jpeg, photo, png
+from tests.support.files.pictures import coloured_pdf, jpeg, photo, png
 
 # Longer than the service lets a request wait.
 TIMEOUT_SECONDS = 40

@@ -42,7 +42,7 @@ from common.runtime.overlap import overlap
 from common.wiring import open_ports
 from gateway.overview.read_overview import CACHE_SECONDS
 from tests.support.polling import wait_until
-from tests.support.receivers import receiving
+from tests.support.servers.receivers import receiving
 
 SIZES = [1_000, 1_000_000]
 QUICK_SIZES = [1_000]

@@ -15,7 +15,7 @@ from bench.running import run_command, running
 from bench.size.backlog import TIMEOUT_SECONDS, bearer, observed
 from bench.size.library import ADD_USER, SETTINGS
 from common.runtime.connections import DIRECT
-from tests.support.pictures import with_exif
+from tests.support.files.pictures import with_exif
 
 TURNS = 150
 QUICK_TURNS = 3

@@ -18,7 +18,7 @@ from bench.services import own_database
 from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
-from tests.support.old_databases import upgrade_to
+from tests.support.servers.old_databases import upgrade_to
 
 REVISION = "0054"
 IMAGES = 1_000_000

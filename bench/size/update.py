@@ -21,9 +21,9 @@ from bench.size.backlog import Observer, filled, store_and_publish
 from bench.waiting_jobs import WaitingJobs
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.states import NO_JOB
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 from tests.support.polling import wait_until
-from tests.support.stack import Process
+from tests.support.running.stack import Process
 
 SIZES = [1_000]
 PHOTOS = 300

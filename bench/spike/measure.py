@@ -13,7 +13,7 @@ import uvloop
 from bench import processes
 from bench.spike.clients import Reply, at_random, send, steady_rate
 from bench.spike.targets import Kind, System, Target, started
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 
 Row = dict[str, Any]
 CLIENTS = 8, 24

@@ -22,7 +22,7 @@ from bench.spike.requests import LINK_KEY, get, new_files, new_links, uploads
 from common.config.settings import Settings
 from common.resources import IMAGES
 from common.runtime.connections import DIRECT
-from tests.support.nginx import nginx_before
+from tests.support.deployment.nginx import nginx_before
 
 # Each is the name of an API key's account, and of a source, which has an account of its own.
 BUSY, OTHER = ACCOUNTS = "busy", "other"

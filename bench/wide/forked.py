@@ -3,7 +3,7 @@
 import time
 from pathlib import Path
 
-from tests.support.forked import ForkedProcess, run_program
+from tests.support.running.forked import ForkedProcess, run_program
 
 TIMEOUT_SECONDS = 300
 

@@ -14,9 +14,9 @@ from PIL import Image
 from bench.wide.baselines import shrink
 from bench.wide.case import Case, Work
 from bench.wide.site import Site
-from tests.support.pictures import photo
-from tests.support.raw_files import dng
-from tests.support.video_files import video
+from tests.support.files.pictures import photo
+from tests.support.files.raw_files import dng
+from tests.support.files.video_files import video
 
 WIDTH = 800
 # Of the file that makes the service load a format's libraries.

@@ -22,7 +22,7 @@ from common.config.settings import load
 from common.runtime.connections import DIRECT
 from image_processor_client import Client
 from image_processor_client.resources import Image
-from tests.support.pictures import jpeg_segment, photo_jpeg, with_segments
+from tests.support.files.pictures import jpeg_segment, photo_jpeg, with_segments
 
 OWNER = "bench"
 CLOUDINARY_LOGIN = "123456", "secret-of-the-benchmark"

@@ -17,9 +17,9 @@ from pathlib import Path
 
 import httpx
 
-from cli.embedded.settings import service_using
-from cli.embedded.started_here import addresses_started_here
 from cli.messages import RequestFailed, WrongUsage
+from cli.one_process.settings import service_using
+from cli.one_process.started_here import addresses_started_here
 from common.config.settings import Settings
 from common.errors import Overloaded, Unreadable
 from common.runtime.connections import DIRECT, trusting_also

@@ -13,8 +13,8 @@ from typing import NamedTuple
 import typer
 
 from cli.api.api_client import Login, check_login, connect, is_service, with_scheme
-from cli.embedded.settings import on_free_port, service_using
 from cli.messages import RequestFailed, WrongUsage
+from cli.one_process.settings import on_free_port, service_using
 from common.config.settings import Settings
 from common.runtime.stop_signals import mark_working
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
@@ -118,8 +118,8 @@ async def found_service(settings: Settings, url: str | None, stop: asyncio.Event
         yield FoundService(with_scheme(url or default_address))
         return
     # These imports load the whole service, which takes seconds. Only a temporary service needs them.
-    from cli.embedded.demo_service import embedded_service
-    from cli.embedded.one_process import address_of
+    from cli.one_process.demo_service import embedded_service
+    from cli.one_process.service import address_of
 
     temporary_settings = on_free_port(settings)
     # Only one service may use a data folder. If another has locked it, use that service, or wait until it has ended.

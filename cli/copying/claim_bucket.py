@@ -7,9 +7,9 @@ from pathlib import Path
 import typer
 
 from cli.copying.folder import file_errors
-from cli.embedded.check_objects import check_objects
 from cli.installation import quiet_settings, run_with_ports
 from cli.messages import RequestFailed, counted
+from cli.one_process.check_objects import check_objects
 from common.adapters.copied_folder import mark_as_original
 from common.config.settings import Settings
 from common.errors import NotMigrated

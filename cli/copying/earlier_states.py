@@ -13,8 +13,8 @@ from datetime import datetime
 from pathlib import Path
 
 from cli.copying.folder import KEY_AND_SETTINGS_FILES, TIME_IN_NAMES, files_in
-from cli.embedded.earlier_backups import KEPT_DAYS, record_location
-from cli.embedded.served_folder import BLOBS, DATABASE, EARLIER_BACKUPS, VERSION_1_BACKUPS
+from cli.one_process.earlier_backups import KEPT_DAYS, record_location
+from cli.one_process.served_folder import BLOBS, DATABASE, EARLIER_BACKUPS, VERSION_1_BACKUPS
 from common.adapters.copied_folder import SHARED_BUCKET
 from common.adapters.files.store import BACKUP_ID
 from common.adapters.sql.connections.sqlite_files import revision_of

@@ -15,8 +15,8 @@ import typer
 from cli.copying.backup import check_is_outside, locked, run_backup, server_id
 from cli.copying.earlier_states import is_of_version_1
 from cli.copying.folder import TIME_IN_NAMES, file_errors, files_in
-from cli.embedded.served_folder import BLOBS
-from cli.embedded.settings import DATED_BACKUP, LOCK, UNFINISHED_BACKUP
+from cli.one_process.served_folder import BLOBS
+from cli.one_process.settings import DATED_BACKUP, LOCK, UNFINISHED_BACKUP
 from common.adapters.files.store import BACKUP_ID
 from common.errors import WrongConfiguration
 from common.runtime.disk import write_durably

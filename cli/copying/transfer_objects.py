@@ -16,8 +16,8 @@ from pathlib import Path
 
 from cli.copying.folder import uses_bucket
 from cli.copying.progress import Progress
-from cli.embedded.served_folder import BLOBS
 from cli.messages import RequestFailed, counted, printable
+from cli.one_process.served_folder import BLOBS
 from common.adapters.sql.schema.snapshot import Snapshot
 from common.adapters.sql.schema.snapshot_objects import (
     StoredObject,

@@ -5,8 +5,8 @@ from contextlib import ExitStack
 
 import typer
 
-from cli.embedded.settings import locking_data_folder
 from cli.messages import RequestFailed, printable
+from cli.one_process.settings import locking_data_folder
 from common.adapters.sql.schema.major_version import earlier_database
 from common.config.settings import Settings
 from common.wiring import database_url, migrate, migrate_with_rollback_file

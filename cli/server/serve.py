@@ -15,10 +15,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from cli.embedded.check_objects import check_objects
-from cli.embedded.free_port import announce_free_port, port_of, url_of
-from cli.embedded.one_process import address_of, running_service
-from cli.embedded.served_folder import (
+from cli.one_process.check_objects import check_objects
+from cli.one_process.free_port import announce_free_port, port_of, url_of
+from cli.one_process.served_folder import (
     BUCKET_SETTINGS,
     DATABASE,
     LINK_KEY,
@@ -34,9 +33,10 @@ from cli.embedded.served_folder import (
     stored_link_key,
     was_used_by_serve,
 )
-from cli.embedded.server_settings import IN_CONTAINER, configured_settings, server_settings
-from cli.embedded.settings import locking_data_folder
-from cli.embedded.source_options import add_source_options
+from cli.one_process.server_settings import IN_CONTAINER, configured_settings, server_settings
+from cli.one_process.service import address_of, running_service
+from cli.one_process.settings import locking_data_folder
+from cli.one_process.source_options import add_source_options
 from cli.running import run
 from cli.server.check_start import check_gateway, check_worker
 from cli.server.gateway import GIL_SWITCH_SECONDS

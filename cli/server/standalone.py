@@ -17,15 +17,15 @@ from pathlib import Path
 import typer
 
 from cli.api.api_client import DEMO_PASSWORD, DEMO_USER, connect, token_url_of
-from cli.embedded.demo_service import embedded_service
-from cli.embedded.example_url import how_to_see
-from cli.embedded.one_process import address_of
-from cli.embedded.settings import on_free_port, service_using
-from cli.embedded.started_here import noted_as_started_here
 from cli.messages import RequestFailed
 from cli.moving.push.command import with_default
 from cli.moving.push.report import PushReport
 from cli.moving.push.send_files import PushOptions, push
+from cli.one_process.demo_service import embedded_service
+from cli.one_process.example_url import how_to_see
+from cli.one_process.service import address_of
+from cli.one_process.settings import on_free_port, service_using
+from cli.one_process.started_here import noted_as_started_here
 from cli.server.gateway import GIL_SWITCH_SECONDS
 from common.config.settings import Settings
 from common.domain.images.image import DEFAULT_NAME

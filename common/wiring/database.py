@@ -20,8 +20,12 @@ def sql_stores(database: Database) -> Stores:
     from common.adapters.sql.accounts.quotas import SqlQuotaStore
     from common.adapters.sql.accounts.store import SqlAccountStore
     from common.adapters.sql.events import log, webhooks
-    from common.adapters.sql.images import catalog, embedded, hidden_files, image_keys, remakes, renditions
-    from common.adapters.sql.images.owner_limits import OwnerLimiter
+    from common.adapters.sql.images import embedded
+    from common.adapters.sql.images.adding.owner_limits import OwnerLimiter
+    from common.adapters.sql.images.hiding import hidden_files
+    from common.adapters.sql.images.keys import image_keys
+    from common.adapters.sql.images.listing import catalog
+    from common.adapters.sql.images.pictures import remakes, renditions
     from common.adapters.sql.images.store import SqlImageStore
     from common.adapters.sql.jobs import dispatch, reports, upkeep
     from common.adapters.sql.jobs.mark_queued import PublishedBatch

@@ -2,7 +2,7 @@
 
 Only triggers write `image_texts`, and they follow earlier programs too.
 
-Where the database has no trigrams, the table stays empty. common/adapters/sql/images/search_index.py reads it.
+Where the database has no trigrams, the table stays empty. common/adapters/sql/images/listing/search_index.py reads it.
 """
 # ruff: noqa: S608 - all SQL is put together from constants
 

@@ -12,7 +12,7 @@ from migrations import online
 revision = "0047"
 down_revision = "0046"
 
-# The lock is that of common/adapters/sql/images/owner_limits.py.
+# The lock is that of common/adapters/sql/images/adding/owner_limits.py.
 LOCK_USAGE = """
 CREATE FUNCTION lock_usage(account text, OUT images bigint, OUT jobs bigint, OUT size_bytes bigint)
 LANGUAGE plpgsql VOLATILE SET enable_seqscan = off SET jit = off AS $$

@@ -1,7 +1,8 @@
 """Trashes the earlier versions of pictures that were deleted or trashed under 1.x, which left them public.
 
 A version stays if its picture may still be there, or if its owner has restored it or uses it as a watermark.
-The rows change as in `trash_versions` of common/adapters/sql/images/earlier_versions.py. All versions of a key change
+The rows change as in `trash_versions` of common/adapters/sql/images/keys/earlier_versions.py. All versions of a key
+change
 in one transaction, under that key's lock, so the last release may keep serving.
 """
 
@@ -82,7 +83,7 @@ _POSTGRES_PAIRS = """
     FROM json_array_elements(CAST(CAST(:pairs AS text) AS json))"""
 _SQLITE_PAIRS = """
     SELECT json_extract(value, '$[0]') AS of_owner, json_extract(value, '$[1]') AS of_key FROM json_each(:pairs)"""
-# The lock of common/adapters/sql/images/image_keys.py, in the order that the programs take several.
+# The lock of common/adapters/sql/images/keys/image_keys.py, in the order that the programs take several.
 _LOCKING_KEYS = sa.text("""
     SELECT pg_advisory_xact_lock(7240117, number)
     FROM (SELECT hashtext(unnest(CAST(:names AS text[]))) AS number ORDER BY number) AS numbers

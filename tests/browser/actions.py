@@ -6,7 +6,7 @@ from pathlib import Path
 from playwright.sync_api import FilePayload, Locator, Page, expect
 
 from tests.browser.interception import intercept
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 PHOTO = photo_jpeg(240, 180)
 LARGE = photo_jpeg(1200, 900)

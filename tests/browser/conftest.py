@@ -16,8 +16,8 @@ import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, ViewportSize, expect, sync_playwright
 
 from tests.browser.services import embedded, emptied
-from tests.support.programs import missing
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
+from tests.support.servers.programs import missing
 
 WINDOW = ViewportSize(width=1280, height=900)
 # Chromium loads these for each window, which takes twice as long as the window itself.

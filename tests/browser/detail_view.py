@@ -5,7 +5,7 @@ import io
 from PIL import Image
 from playwright.sync_api import expect
 
-from tests.support import pictures
+from tests.support.files import pictures
 from tests.support.polling import wait_until
 
 SMALL = pictures.photo_jpeg(400, 200)

@@ -1,6 +1,6 @@
 """Fills the web page's library through the API."""
 
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 SMALL = photo_jpeg(400, 200)
 

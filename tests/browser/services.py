@@ -4,8 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
 from tests.e2e.conftest import own_services
-from tests.support.commands import run_command
-from tests.support.forked import ForkedStack
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedStack
 
 
 @contextmanager

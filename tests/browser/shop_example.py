@@ -9,9 +9,9 @@ import httpx
 from playwright.sync_api import expect
 
 from tests.browser.actions import LARGE, file
-from tests.support.node import node_path
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Process
+from tests.support.running.node import node_path
+from tests.support.running.stack import PROGRAM, Process
 
 SHOP = Path(__file__).parents[2] / "examples/shop"
 http = partial(httpx.request, timeout=60)

@@ -10,7 +10,7 @@ from playwright.sync_api import Page, Route, expect
 from tests.browser.accessibility import COLOUR_RULES, assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, expect_done, file, row, send
 from tests.browser.interception import intercept
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 
 def add_folder_and_tag(stack: Stack) -> None:

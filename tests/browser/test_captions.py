@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import visit
 from tests.browser.detail_view import MARKUP, opened, read, stored
-from tests.support.credited_files import saved, xmp
+from tests.support.files.credited_files import saved, xmp
 from tests.support.polling import wait_until
 
 

@@ -16,9 +16,9 @@ from tests.browser.actions import CUT_OFF, LARGE, PHOTO, file, visit
 from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
 from tests.browser.interception import intercept
 from tests.browser.services import embedded, emptied
-from tests.support import pictures
+from tests.support.files import pictures
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM
+from tests.support.running.stack import PROGRAM
 
 DROP = """(dialog, [name, text]) => {
     const dataTransfer = new DataTransfer()

@@ -8,7 +8,7 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from tests.browser.detail_view import SMALL, halves, listed, opened, read, stored
-from tests.support import pictures
+from tests.support.files import pictures
 from tests.support.polling import wait_until
 
 USUAL = "resize:800:down|format:webp"

@@ -15,7 +15,7 @@ from tests.browser.interception import intercept
 from tests.browser.library_view import stored
 from tests.browser.services import embedded
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 TOKENS = "**/protocol/openid-connect/token"
 ASK_MILLISECONDS = 3000

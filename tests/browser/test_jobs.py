@@ -21,9 +21,9 @@ from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import PHOTO, row
 from tests.browser.interception import intercept
 from tests.browser.services import emptied, migrated_services
-from tests.support.builders import cause, rendition_of, several
-from tests.support.forked import ForkedStack
-from tests.support.image_stores import FAILURE
+from tests.support.rows.builders import cause, rendition_of, several
+from tests.support.rows.image_stores import FAILURE
+from tests.support.running.forked import ForkedStack
 
 pytestmark = pytest.mark.xdist_group("browser.jobs")
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.browser.actions import CLIENT, ROOT
-from tests.support.node import npm_install, run_in
+from tests.support.running.node import npm_install, run_in
 
 EXAMPLES = re.findall(r"```js\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
 BY_PATH = """

@@ -15,10 +15,10 @@ from common.config.settings import Settings
 from tests.browser.actions import UPLOADS, expect_done, file, log_in, refuse_once, row, send
 from tests.browser.library_view import stored
 from tests.browser.services import migrated_services
-from tests.support.forked import ForkedStack
-from tests.support.keycloak_realm import KeycloakRealm
+from tests.support.access.keycloak_realm import KeycloakRealm
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack
 
 ROOT = Path(__file__).parents[2]
 

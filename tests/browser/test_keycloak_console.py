@@ -5,8 +5,8 @@ from urllib.parse import urlsplit
 import httpx
 from playwright.sync_api import expect
 
-from tests.support.nginx import nginx_before
-from tests.support.sockets import free_port
+from tests.support.deployment.nginx import nginx_before
+from tests.support.servers.sockets import free_port
 
 
 def test_an_admin_logs_in_and_out_without_keycloaks_public_address(browser, keycloak_url, tmp_path):

@@ -10,8 +10,8 @@ from playwright.sync_api import expect
 from tests.browser.actions import PHOTO, expect_done, file, row, send
 from tests.browser.other_views import enter, keys
 from tests.browser.services import run_in_thread
-from tests.support.forked import ForkedServer
 from tests.support.polling import wait_until
+from tests.support.running.forked import ForkedServer
 
 
 @pytest.fixture(scope="module")

@@ -13,13 +13,13 @@ import pytest
 import yaml
 
 from tests.browser.services import migrated_services
-from tests.support.forked import ForkedStack
-from tests.support.nginx import nginx_before
-from tests.support.nginx_requests import serving
-from tests.support.pdf_files import page as pdf_page
-from tests.support.pdf_files import pdf
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.nginx import nginx_before
+from tests.support.deployment.nginx_requests import serving
+from tests.support.files.pdf_files import page as pdf_page
+from tests.support.files.pdf_files import pdf
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.running.forked import ForkedStack
 
 GUIDE = (Path(__file__).parents[2] / "docs/guides/sources.md").read_text().partition("## A whole media folder")[2]
 DOCUMENT = pdf(pdf_page())

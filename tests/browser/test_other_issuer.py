@@ -9,9 +9,9 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CLIENT, file, send
 from tests.browser.services import migrated_services, run_in_thread
-from tests.support.forked import ForkedStack
-from tests.support.node import run_in
-from tests.support.oidc_issuer import API, mint, running_issuer
+from tests.support.access.oidc_issuer import API, mint, running_issuer
+from tests.support.running.forked import ForkedStack
+from tests.support.running.node import run_in
 
 ROLES = "urn:zitadel:iam:org:project:roles"
 

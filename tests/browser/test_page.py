@@ -10,8 +10,8 @@ from playwright.sync_api import Page, Route, expect
 
 from tests.browser.actions import CUT_OFF, PHOTO, expect_done, file, row, send, visit
 from tests.browser.interception import intercept
-from tests.support.pictures import stored
-from tests.support.stack import Stack
+from tests.support.files.pictures import stored
+from tests.support.running.stack import Stack
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from playwright.sync_api import expect
 
 from tests.browser.actions import expect_done, file, row, send, visit
 from tests.browser.detail_view import copied, opened, stored
-from tests.support.pictures import coloured_pdf
+from tests.support.files.pictures import coloured_pdf
 
 MANUAL = coloured_pdf("red", "blue", "blue")
 IS_RED = """(picture) => {

@@ -16,9 +16,9 @@ from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CLIENT, ROOT
 from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
 from tests.browser.interception import intercept
-from tests.support.forked import ForkedStack
-from tests.support.node import run_in
 from tests.support.polling import wait_until
+from tests.support.running.forked import ForkedStack
+from tests.support.running.node import run_in
 
 
 def playground(page, stack, image):

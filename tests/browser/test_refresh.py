@@ -8,9 +8,9 @@ from playwright.sync_api import expect
 from tests.browser.actions import visit
 from tests.browser.detail_view import SMALL, opened
 from tests.browser.interception import intercept
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.running.forked import ForkedStack
 
 CHANGED = photo_jpeg(300, 100)
 

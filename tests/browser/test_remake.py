@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.detail_view import SMALL, opened, stored
 from tests.browser.interception import intercept
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 
 def overwrite(stack, bucket, image, content):

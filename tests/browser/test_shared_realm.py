@@ -10,8 +10,8 @@ from playwright.sync_api import expect
 
 from tests.browser.actions import ROOT, file, row, send
 from tests.browser.services import migrated_services
-from tests.support.forked import ForkedStack
-from tests.support.keycloak_realm import KeycloakRealm
+from tests.support.access.keycloak_realm import KeycloakRealm
+from tests.support.running.forked import ForkedStack
 
 # Making a realm takes a busy Keycloak more than a minute.
 

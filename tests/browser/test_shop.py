@@ -6,7 +6,7 @@ import pytest
 from tests.browser.actions import PHOTO
 from tests.browser.shop_example import SHOP, add_a_photo, http, running_shop
 from tests.support.polling import wait_until
-from tests.support.stack import free_port
+from tests.support.running.stack import free_port
 
 
 def test_a_visitors_photo_appears_stays_and_goes(page, tmp_path):

@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import file
 from tests.browser.detail_view import copied, listed, opened, read, stored
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 LARGER = file("larger.jpg", photo_jpeg(800, 400))
 AREA = "redact:20x20+5+5:000000"

@@ -9,7 +9,7 @@ from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import file, row, send
 from tests.browser.detail_view import copied, opened, read, stored
 from tests.browser.library_view import retag
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 RED = (255, 0, 0)
 BLUE = (0, 0, 255)

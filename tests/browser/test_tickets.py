@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.browser.actions import PHOTO, file
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.nginx import nginx_before
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.deployment.nginx import nginx_before
 
 FETCH = """async ([url, headers]) => {
     const answer = await fetch(url, { method: "POST", headers, body: new FormData(document.forms[0]) })

@@ -7,11 +7,11 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.actions import PHOTO, expect_done, file, row, send
-from tests.support.forked import ForkedServer
-from tests.support.nginx import NGINX, ROOT, require_program
+from tests.support.deployment.nginx import NGINX, ROOT, require_program
 from tests.support.polling import wait_until
-from tests.support.sockets import free_port
-from tests.support.stack import Process
+from tests.support.running.forked import ForkedServer
+from tests.support.running.stack import Process
+from tests.support.servers.sockets import free_port
 
 
 class UnderPath(ForkedServer):

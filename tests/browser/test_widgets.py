@@ -12,8 +12,8 @@ from playwright.sync_api import expect
 
 from tests.browser.actions import PHOTO
 from tests.browser.interception import intercept
-from tests.support.node import npm_install, run_in
 from tests.support.repeats import repeats
+from tests.support.running.node import npm_install, run_in
 
 ROOT = Path(__file__).parents[2]
 SECTIONS = dict(each.split("\n", 1) for each in (ROOT / "docs/guides/widgets.md").read_text().split("\n## "))

@@ -10,8 +10,8 @@ from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, row
 from tests.browser.interception import intercept
 from tests.browser.services import emptied
-from tests.support.forked import ForkedServer
 from tests.support.polling import wait_until
+from tests.support.running.forked import ForkedServer
 
 MARKUP = "<img src=x>" + "long" * 20
 POLL_MILLISECONDS = 3000

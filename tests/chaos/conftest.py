@@ -8,7 +8,7 @@ import pytest
 from tests.support.chaos.reuse import renew
 from tests.support.chaos.servers import Servers, running_servers
 from tests.support.chaos.system import System, running_system
-from tests.support.programs import missing
+from tests.support.servers.programs import missing
 
 
 @contextmanager

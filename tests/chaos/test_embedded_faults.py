@@ -18,12 +18,12 @@ from minio import Minio
 from tests.support.chaos.embedded import Embedded
 from tests.support.chaos.proxy import Proxy
 from tests.support.chaos.servers import Server, Servers
-from tests.support.forked import ForkedServer
 from tests.support.polling import wait_until
-from tests.support.programs import run_privileged
-from tests.support.receivers import receiving
-from tests.support.stack import Stack
-from tests.support.stored_rows import STATUS
+from tests.support.rows.stored_rows import STATUS
+from tests.support.running.forked import ForkedServer
+from tests.support.running.stack import Stack
+from tests.support.servers.programs import run_privileged
+from tests.support.servers.receivers import receiving
 
 # A render takes longer than an upload or a status read.
 SLOW = "|".join(["blur:5"] * 8 + ["resize:800", "grayscale"])

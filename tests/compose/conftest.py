@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.docker_engine import ProductionStack, engine_is_running
+from tests.support.deployment.docker_engine import ProductionStack, engine_is_running
 
 # As an operator's, with a typing error and what is left of development.
 ENV = "WORKERS=3\nMAX_ATTEMPTS=7\nRETENSION_DAY=3\nREDIS_URL=redis://localhost:1/0\nGATEWAY_HOST=127.0.0.1\n"

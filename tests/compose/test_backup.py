@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from tests.support.docker_engine import ROOT, docker
+from tests.support.deployment.docker_engine import ROOT, docker
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(1200)

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from tests.browser.conftest import started_browser
-from tests.support.next_app import ROOT, running_next_app, see_the_pictures
+from tests.support.running.next_app import ROOT, running_next_app, see_the_pictures
 
 pytestmark = pytest.mark.timeout(900)
 

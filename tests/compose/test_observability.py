@@ -10,9 +10,9 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.docker_engine import ProductionStack, docker, engine_is_running
-from tests.support.observability import alerts, dashboards, expressions, filled_in, rules
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.docker_engine import ProductionStack, docker, engine_is_running
+from tests.support.deployment.observability import alerts, dashboards, expressions, filled_in, rules
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(900)

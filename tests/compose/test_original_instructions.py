@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.support.docker_engine import ROOT, ProductionStack, engine_is_running
+from tests.support.deployment.docker_engine import ROOT, ProductionStack, engine_is_running
 
 pytestmark = pytest.mark.timeout(1800)
 

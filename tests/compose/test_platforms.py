@@ -13,9 +13,9 @@ import httpx
 import pytest
 from PIL import Image
 
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.docker_engine import ROOT, docker, engine_is_running
-from tests.support.pictures import photo_jpeg
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.deployment.docker_engine import ROOT, docker, engine_is_running
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(1500)

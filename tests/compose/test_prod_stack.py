@@ -13,10 +13,10 @@ from PIL import Image
 
 from tests.browser.actions import expect_done, file, log_in, send
 from tests.browser.conftest import started_browser
-from tests.support.docker_engine import ROOT, ProductionStack, docker
-from tests.support.logins import code_after, cookies_of, login_page
-from tests.support.pasted_upload import paste_upload
-from tests.support.pictures import photo_jpeg
+from tests.support.access.logins import code_after, cookies_of, login_page
+from tests.support.deployment.docker_engine import ROOT, ProductionStack, docker
+from tests.support.deployment.pasted_upload import paste_upload
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(900)

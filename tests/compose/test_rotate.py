@@ -16,7 +16,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from tests.support.docker_engine import ROOT
+from tests.support.deployment.docker_engine import ROOT
 
 pytestmark = pytest.mark.timeout(1200)
 

@@ -14,8 +14,8 @@ from threading import Thread
 import httpx
 import pytest
 
-from tests.support.docker_engine import ROOT, ProductionStack, docker, engine_is_running
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.docker_engine import ROOT, ProductionStack, docker, engine_is_running
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = [

@@ -7,8 +7,8 @@ import pytest
 
 from tests.browser.conftest import started_browser
 from tests.browser.shop_example import SHOP, add_a_photo, running_shop
-from tests.support.docker_engine import docker
-from tests.support.sockets import free_port
+from tests.support.deployment.docker_engine import docker
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -7,8 +7,8 @@ import httpx
 import pytest
 import trustme
 
-from tests.support.docker_engine import docker
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.docker_engine import docker
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(900)

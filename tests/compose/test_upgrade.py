@@ -13,8 +13,8 @@ import httpx
 import pytest
 from PIL import Image
 
-from tests.support.docker_engine import ROOT, ProductionStack, engine_is_running, rollback_file
-from tests.support.pictures import png
+from tests.support.deployment.docker_engine import ROOT, ProductionStack, engine_is_running, rollback_file
+from tests.support.files.pictures import png
 from tests.support.polling import wait_until
 from tests.support.released import LAST_RELEASE, LAST_RELEASE_OF_1
 from tests.support.released.beside import within_major_version

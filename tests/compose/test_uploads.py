@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.pictures import photo_jpeg
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(900)

@@ -14,9 +14,9 @@ from common.config.settings import Settings
 from common.ports.upkeep import Upkeep
 from gateway.state import Gateway
 from tests.conftest import require_url
-from tests.support.databases import migrated_template, postgres_database, sqlite_database
-from tests.support.gateway import running
-from tests.support.stores import AllStores, SqlStores
+from tests.support.api.gateway import running
+from tests.support.rows.stores import AllStores, SqlStores
+from tests.support.servers.databases import migrated_template, postgres_database, sqlite_database
 
 # As many connections as the largest number of calls that the suites make at once.
 POOL_SIZE = 20

@@ -8,8 +8,8 @@ import pytest
 from common.domain.images.change import Change
 from common.domain.images.image import Image, OriginCopy, Priority
 from common.domain.images.rendition import AskedBy
-from tests.support.builders import job, rendition_of
-from tests.support.image_stores import FAILURE, HOUR, RESULT, due_deletions
+from tests.support.rows.builders import job, rendition_of
+from tests.support.rows.image_stores import FAILURE, HOUR, RESULT, due_deletions
 
 KEY = "shop/red.jpg"
 COPY = OriginCopy(validator='"1"', checked_at=datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC))

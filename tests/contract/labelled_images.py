@@ -2,7 +2,7 @@
 
 from uuid import UUID
 
-from tests.support.gateway import ALICE
+from tests.support.api.gateway import ALICE
 
 IMAGES = "/api/v1/images"
 

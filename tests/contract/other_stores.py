@@ -8,7 +8,7 @@ from typing import NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from common.adapters.minio import MinioBlobStore
-from tests.support.sockets import Server, http_response
+from tests.support.servers.sockets import Server, http_response
 
 CHECKSUM = "x-amz-checksum-sha256"
 CHECKSUM_MODE = "x-amz-checksum-mode"

@@ -7,7 +7,7 @@ import pytest
 
 from common.adapters.minio import MinioBlobStore
 from common.errors import Unavailable
-from tests.support.sockets import http_response
+from tests.support.servers.sockets import http_response
 
 # For stores that are silent. The others get so long that the test's own timeout comes first.
 LIMIT_SECONDS = 1.0

@@ -26,14 +26,14 @@ from common.usecases.finish_deletion import finish_due_deletions
 from gateway.state import Gateway
 from gateway.uploads.store_upload import store_original
 from gateway.watch_erasures import read_erasures
-from tests.support.api_keys import api_key
-from tests.support.builders import image
-from tests.support.databases import recorded
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
-from tests.support.image_stores import HOUR
-from tests.support.tickets import send, ticket
-from tests.support.webhooks import webhook
+from tests.support.access.api_keys import api_key
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
+from tests.support.api.tickets import send, ticket
+from tests.support.api.webhooks import webhook
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import HOUR
+from tests.support.servers.databases import recorded
 from worker.upkeep.erase_accounts import erase_accounts
 
 pytestmark = pytest.mark.parametrize(

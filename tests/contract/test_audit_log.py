@@ -10,8 +10,8 @@ from common.config.settings import Settings
 from common.domain.accounts.principal import pseudonym
 from common.domain.ids import uuid7
 from common.ports.audit_log import AuditFilter
-from tests.support.audit_entries import an_entry
-from tests.support.gateway import ADMIN, ALICE, slug
+from tests.support.api.gateway import ADMIN, ALICE, slug
+from tests.support.rows.audit_entries import an_entry
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 from worker.upkeep.erase_accounts import erase_accounts

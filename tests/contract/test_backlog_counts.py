@@ -10,7 +10,7 @@ from sqlalchemy import update
 
 from common.adapters.sql.jobs import backlog
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
-from tests.support.image_stores import HOUR, PAST, RESULT, added, claimed, failed, queued
+from tests.support.rows.image_stores import HOUR, PAST, RESULT, added, claimed, failed, queued
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

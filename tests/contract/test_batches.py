@@ -12,9 +12,9 @@ from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.image import Priority
 from common.domain.jobs.turn_cost import estimated_seconds
 from common.ports.job_store import MAX_BATCH, Completion
-from tests.support.builders import several
-from tests.support.image_stores import HOUR, PAST, RESULT, added, claimed, due
-from tests.support.stored_rows import lock_job
+from tests.support.rows.builders import several
+from tests.support.rows.image_stores import HOUR, PAST, RESULT, added, claimed, due
+from tests.support.rows.stored_rows import lock_job
 
 on_postgres = pytest.mark.parametrize("images", ["postgres"], indirect=True)
 

@@ -17,10 +17,10 @@ from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.errors import BlobNotFound
 from common.ports.blob_store import BlobStore, Bucket
-from tests.support.fakes import FakeBlobStore
 from tests.support.polling import eventually
 from tests.support.repeats import repeats
-from tests.support.seaweedfs import running_seaweedfs
+from tests.support.servers.seaweedfs import running_seaweedfs
+from tests.support.worlds.fakes import FakeBlobStore
 
 MIB = 1024 * 1024
 # SeaweedFS locks a key for each write. Of ten writes to one key, the last can wait more than ten seconds.

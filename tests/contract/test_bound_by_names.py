@@ -16,9 +16,9 @@ from common.resources import Addresses, ImageResource
 from gateway.images.delete_image import delete_rendition
 from gateway.images.put_rendition import put_rendition
 from tests.contract.test_focus_followers import uploaded
-from tests.support.remakes import TellingRenderer
-from tests.support.shelf import Shelf
-from tests.support.world import ALICE, RENDITIONS
+from tests.support.worlds.remakes import TellingRenderer
+from tests.support.worlds.shelf import Shelf
+from tests.support.worlds.world import ALICE, RENDITIONS
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

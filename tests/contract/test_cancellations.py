@@ -13,11 +13,11 @@ from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import RENDITIONS
 from common.domain.images.rendition import AskedBy
 from tests.contract.keyed_images import COPY, TWO, add, end, holder, on_postgres, on_sql, replacing
-from tests.support.builders import cause, rendition_of, several
-from tests.support.gateway import ADMIN, ALICE, running, slug
-from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, added, claimed, completed, due, failed, queued
+from tests.support.api.gateway import ADMIN, ALICE, running, slug
 from tests.support.polling import eventually
-from tests.support.stored_rows import lock_job, set_job_columns
+from tests.support.rows.builders import cause, rendition_of, several
+from tests.support.rows.image_stores import ERROR, HOUR, PAST, RESULT, added, claimed, completed, due, failed, queued
+from tests.support.rows.stored_rows import lock_job, set_job_columns
 
 CANCEL = "/api/v1/cancellations"
 RETRY = "/api/v1/retries"

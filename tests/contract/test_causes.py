@@ -9,8 +9,8 @@ from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCod
 from common.domain.jobs.job_selection import JobSelection
 from common.errors import Unreadable
 from tests.contract.keyed_images import on_sql
-from tests.support.image_stores import HOUR, added, claimed, completed
-from tests.support.stored_rows import job_columns, set_job_columns
+from tests.support.rows.image_stores import HOUR, added, claimed, completed
+from tests.support.rows.stored_rows import job_columns, set_job_columns
 
 pytestmark = on_sql
 MINUTE = timedelta(minutes=1)

@@ -3,7 +3,7 @@
 import pytest
 
 from image_processor_client import AsyncClient, HiddenFile, Takedown
-from tests.support.gateway import ALICE, PICTURE
+from tests.support.api.gateway import ALICE, PICTURE
 
 
 @pytest.mark.parametrize("images", ["sqlite"], indirect=True)

@@ -3,9 +3,9 @@
 import pytest
 
 from tests.contract.keyed_images import on_sql
-from tests.support.gateway import ALICE, slug
-from tests.support.publisher import KEY, after, publishing
-from tests.support.sources import CAT, NEW
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path.publisher import KEY, after, publishing
+from tests.support.by_path.sources import CAT, NEW
 
 pytestmark = on_sql
 REDACTED = {"processing": "redact:10x10+5+5"}

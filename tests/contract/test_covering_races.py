@@ -13,8 +13,8 @@ from common.domain.visibility.hiding import hiding_steps
 from common.errors import InvalidParameter, RemakePending, ResultNotReady
 from gateway.images.put_rendition import put_rendition
 from tests.contract.test_focus_followers import MIDDLE, SQUARE, STRIP, at, focus, uploaded
-from tests.support.shelf import Shelf
-from tests.support.world import RENDITIONS
+from tests.support.worlds.shelf import Shelf
+from tests.support.worlds.world import RENDITIONS
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

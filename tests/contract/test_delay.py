@@ -8,7 +8,7 @@ from common.adapters.redis.status_cache import IMAGE
 from common.domain.images.rendition import Cause, DelayCode
 from common.errors import PassedOn
 from tests.contract.keyed_images import TWO, add, on_sql
-from tests.support.image_stores import HOUR
+from tests.support.rows.image_stores import HOUR
 
 
 @on_sql

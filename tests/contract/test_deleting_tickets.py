@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 import pytest
 
 from common.domain.ids import uuid7
-from tests.support.api_keys import api_key
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug
-from tests.support.tickets import TICKETS, send
+from tests.support.access.api_keys import api_key
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, slug
+from tests.support.api.tickets import TICKETS, send
 
 ENDED = (410, "ticket-expired")
 

@@ -9,8 +9,8 @@ from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.change import Change
 from common.errors import Unavailable
 from tests.contract.keyed_images import COPY, end, new, on_sql
-from tests.support.gateway import ADMIN, ALICE, running, slug
-from tests.support.image_stores import HOUR
+from tests.support.api.gateway import ADMIN, ALICE, running, slug
+from tests.support.rows.image_stores import HOUR
 
 DELETIONS = "/api/v1/deletions"
 KEY = "users/4/a.jpg"

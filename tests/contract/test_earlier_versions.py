@@ -12,8 +12,8 @@ from common.errors import KeyTaken
 from common.ports.catalog import ListFilter
 from tests.contract.keyed_images import COPY, KEY, TWO, WORK, add, end, holder, new, on_postgres, on_sql, replacing
 from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
-from tests.support.image_stores import HOUR
-from tests.support.stored_rows import add_twins
+from tests.support.rows.image_stores import HOUR
+from tests.support.rows.stored_rows import add_twins
 
 
 async def trash(images, image):
@@ -268,7 +268,7 @@ async def test_an_interrupted_removal_changes_nothing(images, remove, monkeypatc
 
     first = await add(images, "a")
     second = await replaced(images, "b")
-    monkeypatch.setattr("common.adapters.sql.images.earlier_versions.write_invalidations", interrupt)
+    monkeypatch.setattr("common.adapters.sql.images.keys.earlier_versions.write_invalidations", interrupt)
 
     with pytest.raises(asyncio.CancelledError):
         await remove(images, second)

@@ -5,7 +5,7 @@ from datetime import date, timedelta
 
 import pytest
 
-from common.adapters.sql.images import rare_images, search_index, taken
+from common.adapters.sql.images.listing import rare_images, search_index, taken
 from common.domain.images.change import Change
 from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
 from common.domain.images.rendition import ImageStatus
@@ -13,8 +13,8 @@ from common.ports.catalog import ListFilter
 from common.ports.upkeep import DueWork
 from tests.contract.keyed_images import COPY, add
 from tests.contract.labelled_images import IMAGES, listed
-from tests.support.gateway import ALICE
-from tests.support.image_stores import HOUR, RESULT
+from tests.support.api.gateway import ALICE
+from tests.support.rows.image_stores import HOUR, RESULT
 
 FACTS = Embedded(
     title="Harbour",

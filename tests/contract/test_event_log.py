@@ -11,9 +11,9 @@ from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from common.errors import EventsExpired
 from common.ports.event_log import BEGINNING, EventLog
-from tests.support.fakes import FakeEventLog
 from tests.support.polling import eventually
-from tests.support.stores import AllStores, SqlStores
+from tests.support.rows.stores import AllStores, SqlStores
+from tests.support.worlds.fakes import FakeEventLog
 
 WEEK = timedelta(days=7)
 HOUR = timedelta(hours=1)

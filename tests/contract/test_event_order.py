@@ -16,8 +16,8 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.domain.jobs.job import Job
 from common.errors import Unavailable
 from common.ports.event_log import BEGINNING
-from tests.support.image_stores import RESULT, claimed, completed
-from tests.support.stores import AllStores, SqlStores
+from tests.support.rows.image_stores import RESULT, claimed, completed
+from tests.support.rows.stores import AllStores, SqlStores
 
 WEEK = timedelta(days=7)
 WRITERS = 6

@@ -9,9 +9,9 @@ from sqlalchemy import select
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy, Rendition
-from tests.support.builders import rendition_of, several
-from tests.support.image_stores import FAILURE, HOUR, RESULT, added, claimed, completed, failed, queued
-from tests.support.stores import AllStores, SqlStores
+from tests.support.rows.builders import rendition_of, several
+from tests.support.rows.image_stores import FAILURE, HOUR, RESULT, added, claimed, completed, failed, queued
+from tests.support.rows.stores import AllStores, SqlStores
 
 pytestmark = pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
 

@@ -19,7 +19,7 @@ from gateway.requests.options import OptionsRequest
 from gateway.requests.uploads import FIELDS
 from image_processor_client import AsyncClient, resources, uploads
 from tests.contract.keyed_images import COPY, add, end, replacing
-from tests.support.gateway import ALICE, PICTURE, slug
+from tests.support.api.gateway import ALICE, PICTURE, slug
 
 # A value of each label, as in JSON.
 EXAMPLES = {

@@ -7,8 +7,8 @@ import os
 
 import pytest
 
-from tests.support.fetch_histories import History, steps_of
-from tests.support.held_fetches import LONG_SECONDS, held_service
+from tests.support.by_path.fetch_histories import History, steps_of
+from tests.support.by_path.held_fetches import LONG_SECONDS, held_service
 
 SEEDS = range(int(os.environ.get("FETCH_SEEDS", "10")))
 # The seeds of one test share a database and the gateways.

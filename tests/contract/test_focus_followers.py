@@ -18,9 +18,9 @@ from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.processings.processing import parse
 from common.errors import PictureRefused, QuotaExceeded, RemakePending, TooManyRenditions
 from gateway.images.delete_image import delete_rendition
-from tests.support.shelf import Shelf
-from tests.support.store_image import store_image
-from tests.support.world import ALICE, RENDITIONS, STALE
+from tests.support.rows.store_image import store_image
+from tests.support.worlds.shelf import Shelf
+from tests.support.worlds.world import ALICE, RENDITIONS, STALE
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

@@ -4,10 +4,10 @@ import random
 
 import pytest
 
-from common.adapters.sql.images import folders
+from common.adapters.sql.images.listing import folders
 from common.ports.catalog import ListFilter
-from tests.support.builders import image
-from tests.support.image_stores import HOUR, RESULT
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import HOUR, RESULT
 
 # The last code points, the neighbours of the slash, what LIKE reads specially, and what locales sort differently.
 NAMES = [

@@ -7,8 +7,8 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from cli.moving.importing.columns import ListOptions
-from cli.moving.importing.inputs import open_source
+from cli.moving.importing.lists.columns import ListOptions
+from cli.moving.importing.sources.inputs import open_source
 from cli.server.doctor.examine_uploads import examine_upload_link
 from cli.server.doctor.finding import Grade
 from cli.server.doctor.try_store import try_store
@@ -17,8 +17,8 @@ from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from common.wiring import open_blobs
 from common.wiring.sources import open_origins
-from tests.support.garage import ACCESS_KEY, DOMAIN, SECRET_KEY, running_garage
-from tests.support.gateway import PICTURE
+from tests.support.api.gateway import PICTURE
+from tests.support.servers.garage import ACCESS_KEY, DOMAIN, SECRET_KEY, running_garage
 
 pytestmark = pytest.mark.slow
 PAGES = ["https://a.example", "https://b.example"]

@@ -7,7 +7,7 @@ from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey
 from common.errors import FileHidden
 from tests.contract.keyed_images import COPY, TWO, add, end, holder, new, on_sql, replacing
-from tests.support.image_stores import HOUR
+from tests.support.rows.image_stores import HOUR
 
 ONCE = IdempotencyKey(text="once", fingerprint="same")
 

@@ -12,9 +12,9 @@ from common.errors import RemakePending, ResultNotReady
 from gateway.images.fetch_content import reread_rendition
 from gateway.images.put_rendition import put_rendition
 from gateway.limits import GatewayLimits
-from tests.support.gateway import DEFAULTS
-from tests.support.shelf import A, B, C, Shelf
-from tests.support.world import ALICE, RENDITIONS
+from tests.support.api.gateway import DEFAULTS
+from tests.support.worlds.shelf import A, B, C, Shelf
+from tests.support.worlds.world import ALICE, RENDITIONS
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

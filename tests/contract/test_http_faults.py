@@ -12,10 +12,10 @@ from common.adapters.minio import MinioBlobStore
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 from tests.contract.scripted_s3 import s3_error, store_at
+from tests.support.access.minting import RSA_KEY, jwks, rsa_jwk
+from tests.support.by_path.origin_places import at_server, origin_at
 from tests.support.chaos.proxy import Proxy
-from tests.support.minting import RSA_KEY, jwks, rsa_jwk
-from tests.support.origin_places import at_server, origin_at
-from tests.support.sockets import ScriptedHttp, Server, http_response
+from tests.support.servers.sockets import ScriptedHttp, Server, http_response
 
 FILE = http_response("200 OK", b"content")
 BUSY = http_response("503 Slow Down")

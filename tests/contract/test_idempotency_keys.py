@@ -13,9 +13,9 @@ from common.domain.images.image import IdempotencyKey, Image
 from common.domain.jobs.job import jobs_of
 from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
-from tests.support.builders import image, image_of
-from tests.support.image_stores import HOUR, PAST, RESULT, age_keys
-from tests.support.stores import AllStores
+from tests.support.rows.builders import image, image_of
+from tests.support.rows.image_stores import HOUR, PAST, RESULT, age_keys
+from tests.support.rows.stores import AllStores
 
 KEY = IdempotencyKey(text="a key", fingerprint="1" * 64)
 OTHER_UPLOAD = replace(KEY, fingerprint="2" * 64)

@@ -15,8 +15,8 @@ from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
 from common.ports.catalog import ListFilter
 from common.ports.upkeep import DueWork
-from tests.support.builders import image_of
-from tests.support.image_stores import (
+from tests.support.rows.builders import image_of
+from tests.support.rows.image_stores import (
     EVERY_STATE,
     FENCED,
     HOUR,
@@ -31,7 +31,7 @@ from tests.support.image_stores import (
     failed,
     in_every_state,
 )
-from tests.support.stores import AllStores
+from tests.support.rows.stores import AllStores
 
 ROUNDS = 12
 

@@ -10,9 +10,9 @@ from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
 from common.ports.catalog import ListFilter
-from tests.support.builders import image_of
-from tests.support.image_stores import EVERY_STATE, HOUR, added
-from tests.support.stores import AllStores
+from tests.support.rows.builders import image_of
+from tests.support.rows.image_stores import EVERY_STATE, HOUR, added
+from tests.support.rows.stores import AllStores
 
 OWNERS = ("alice", "bob")
 
@@ -138,9 +138,9 @@ async def test_a_page_can_begin_with_the_oldest_image(images: AllStores) -> None
 
 @pytest.mark.parametrize("oldest_first", [False, True])
 async def test_pages_by_status_are_the_same_in_a_large_backlog(images, monkeypatch, oldest_first):
-    monkeypatch.setattr("common.adapters.sql.images.rare_images.MAX_RARE_ROWS", 0)
+    monkeypatch.setattr("common.adapters.sql.images.listing.rare_images.MAX_RARE_ROWS", 0)
     # The next images fill some pages, and are too few for others.
-    monkeypatch.setattr("common.adapters.sql.images.catalog.NEXT_IMAGES", 2)
+    monkeypatch.setattr("common.adapters.sql.images.listing.catalog.NEXT_IMAGES", 2)
     jobs = [await EVERY_STATE[status](images, owner=owner) for status, owner in product(ImageStatus, OWNERS * 2)]
     jobs.sort(key=lambda job: job.id, reverse=not oldest_first)
 

@@ -8,8 +8,8 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import LEASE_ENDED, AttemptError, Job
-from tests.support.builders import cause
-from tests.support.image_stores import (
+from tests.support.rows.builders import cause
+from tests.support.rows.image_stores import (
     ERROR,
     EVERY_STATE,
     FAILURE,
@@ -26,7 +26,7 @@ from tests.support.image_stores import (
     due_deletions,
     failed,
 )
-from tests.support.stores import AllStores
+from tests.support.rows.stores import AllStores
 
 AT_ONCE = 20
 # Between this process's clock and a database's on the same machine.

@@ -9,9 +9,9 @@ import pytest
 from common.domain.images.deletion import Deletion
 from common.domain.images.image import IdempotencyKey, Image
 from common.ports.catalog import ListFilter
-from tests.support.builders import image, image_of
-from tests.support.image_stores import HOUR, PAST, Make, claimed, completed, due, due_deletions, in_every_state
-from tests.support.stores import AllStores
+from tests.support.rows.builders import image, image_of
+from tests.support.rows.image_stores import HOUR, PAST, Make, claimed, completed, due, due_deletions, in_every_state
+from tests.support.rows.stores import AllStores
 
 KEY = IdempotencyKey(text="a key", fingerprint="1")
 ROUNDS = 50

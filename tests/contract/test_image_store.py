@@ -11,8 +11,8 @@ from common.domain.ids import uuid7
 from common.domain.images.image import Priority
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
-from tests.support.builders import cause, image
-from tests.support.image_stores import (
+from tests.support.rows.builders import cause, image
+from tests.support.rows.image_stores import (
     ERROR,
     FAILURE,
     FENCED,
@@ -25,7 +25,7 @@ from tests.support.image_stores import (
     due,
     failed,
 )
-from tests.support.stores import AllStores
+from tests.support.rows.stores import AllStores
 
 
 async def test_what_was_added_is_read_back(images: AllStores) -> None:

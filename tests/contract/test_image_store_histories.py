@@ -5,12 +5,12 @@ tests/support/histories has the parts. To try more histories, widen SEEDS.
 
 import pytest
 
-from tests.support.databases import opened, sqlite_database
 from tests.support.histories.driver import Driver
 from tests.support.histories.promises import check_promises, check_same
 from tests.support.histories.steps import history
-from tests.support.memory_stores import MemoryStores
 from tests.support.repeats import repeats
+from tests.support.rows.memory_stores import MemoryStores
+from tests.support.servers.databases import opened, sqlite_database
 
 SEEDS = range(5, 11)
 LENGTH = 120

@@ -9,8 +9,8 @@ from common.domain.images.image import Image
 from common.domain.images.image_edit import delete_name
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.jobs.job import Check
-from tests.support.builders import job, rendition_of
-from tests.support.image_stores import HOUR, RESULT
+from tests.support.rows.builders import job, rendition_of
+from tests.support.rows.image_stores import HOUR, RESULT
 
 
 async def original(images, *, asks_to_replace=False, **changes):

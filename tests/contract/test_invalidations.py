@@ -12,8 +12,8 @@ from common.domain.images.change import Change
 from common.errors import KeyTaken
 from tests.contract.keyed_images import COPY, KEY, WORK, add, end, replacing
 from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
-from tests.support.image_stores import HOUR
-from tests.support.webhooks import webhook
+from tests.support.api.webhooks import webhook
+from tests.support.rows.image_stores import HOUR
 
 pytestmark = pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
 NAMES = {key_digest("alice", key): key for key in (KEY, OTHER)}

@@ -7,8 +7,8 @@ import pytest
 from common.adapters.sql.accounts.issuer_keys import SqlIssuerKeyStore
 from common.adapters.sql.connections.database import Database
 from common.ports.issuer import MAX_DOCUMENT_CHARACTERS
-from tests.support.fake_issuer_keys import FakeIssuerKeyStore
-from tests.support.image_stores import HOUR
+from tests.support.access.fake_issuer_keys import FakeIssuerKeyStore
+from tests.support.rows.image_stores import HOUR
 
 
 @pytest.fixture

@@ -10,11 +10,11 @@ from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.jobs import backlog
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.processings.processing import parse
-from tests.support.builders import cause
-from tests.support.gateway import ADMIN, ALICE, running
-from tests.support.image_stores import FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
-from tests.support.remakes import Library
-from tests.support.reports import a_report
+from tests.support.api.gateway import ADMIN, ALICE, running
+from tests.support.rows.builders import cause
+from tests.support.rows.image_stores import FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
+from tests.support.rows.reports import a_report
+from tests.support.worlds.remakes import Library
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

@@ -13,11 +13,20 @@ from common.adapters.memory import MemoryQueue
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage, decode
 from common.errors import Unavailable
-from tests.support.brokers import BROKERS, own_queues, running_valkey
-from tests.support.builders import failed_image
-from tests.support.deliveries import a_job, consuming, job_of, send, take, until, until_depths, until_one_gets_through
-from tests.support.job_runner import consume_with, new_claimer
 from tests.support.repeats import repeats
+from tests.support.rows.builders import failed_image
+from tests.support.servers.brokers import BROKERS, own_queues, running_valkey
+from tests.support.servers.deliveries import (
+    a_job,
+    consuming,
+    job_of,
+    send,
+    take,
+    until,
+    until_depths,
+    until_one_gets_through,
+)
+from tests.support.worlds.job_runner import consume_with, new_claimer
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 REAL = [*BROKERS, *repeats("valkey")]

@@ -2,8 +2,8 @@
 
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import JobState
-from tests.support.builders import cause
-from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, RESULT, added
+from tests.support.rows.builders import cause
+from tests.support.rows.image_stores import ERROR, FAILURE, HOUR, PAST, RESULT, added
 
 
 async def test_each_write_leads_to_its_state(images):

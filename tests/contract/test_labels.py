@@ -14,10 +14,10 @@ from common.domain.images.rendition import AskedBy
 from common.domain.processings.processing import parse
 from gateway.images.add_rendition import further_rendition
 from tests.contract.labelled_images import IMAGES, listed
-from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug
-from tests.support.image_stores import HOUR, RESULT
-from tests.support.pictures import photo_jpeg
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, slug
+from tests.support.files.pictures import photo_jpeg
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import HOUR, RESULT
 from worker.upkeep.sweep import sweep
 
 OTHER = photo_jpeg(32, 32)

@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from common.adapters.sql.images import takedowns
+from common.adapters.sql.images.hiding import takedowns
 from common.domain.delivery.cache_tags import tags_of_digests, tags_to_purge
 from common.domain.events.event import EventType
 from common.domain.images.change import Change
@@ -16,10 +16,10 @@ from common.errors import Unavailable
 from common.ports.audit_log import AuditFilter
 from common.ports.event_log import BEGINNING
 from tests.contract.keyed_images import COPY, add, end, on_sql, replacing
-from tests.support.databases import recorded
-from tests.support.gateway import ADMIN, ALICE
+from tests.support.api.gateway import ADMIN, ALICE
+from tests.support.by_path.publisher import link_of, publishing
 from tests.support.polling import eventually
-from tests.support.publisher import link_of, publishing
+from tests.support.servers.databases import recorded
 
 pytestmark = on_sql
 

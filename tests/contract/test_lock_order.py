@@ -22,8 +22,8 @@ from common.domain.images.rendition import AskedBy
 from common.domain.jobs.job import Job
 from common.errors import FileHidden, InvalidParameter, KeyTaken, Unavailable
 from tests.contract.keyed_images import TWO, end, new, on_postgres
-from tests.support.builders import rendition_of, with_rendition
-from tests.support.image_stores import FAILURE, HOUR, RESULT
+from tests.support.rows.builders import rendition_of, with_rendition
+from tests.support.rows.image_stores import FAILURE, HOUR, RESULT
 
 SEEDS = int(os.environ.get("LOCK_SEEDS", "1"))
 # The other rows stay free, so that a change that skips locked rows gets some.

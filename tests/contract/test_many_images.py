@@ -25,9 +25,9 @@ from common.ports.renderer import FACE_MODELS
 from gateway.images.add_rendition import add_named_rendition, add_rendition, further_rendition
 from gateway.images.delete_image import delete_image
 from gateway.images.remake_rendition import remake_rendition
-from tests.support import builders
-from tests.support.operated import Operated
-from tests.support.world import ALICE, RENDITIONS, STALE
+from tests.support.rows import builders
+from tests.support.worlds.operated import Operated
+from tests.support.worlds.world import ALICE, RENDITIONS, STALE
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

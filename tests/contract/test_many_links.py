@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE, slug
-from tests.support.image_stores import HOUR
+from tests.support.api.gateway import ADMIN, ALICE, slug
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import HOUR
 
 LINKS = "/api/v1/links"
 HASH = "a" * 64

@@ -19,7 +19,7 @@ from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import BlobStore, Bucket
 from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable
 from tests.support.polling import wait_until
-from tests.support.sockets import (
+from tests.support.servers.sockets import (
     Handler,
     ScriptedHttp,
     Server,

@@ -9,7 +9,7 @@ import pytest
 from common.errors import Unavailable
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
 from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable
-from tests.support.sockets import ScriptedHttp, Server, free_port, http_response, request_line
+from tests.support.servers.sockets import ScriptedHttp, Server, free_port, http_response, request_line
 
 CONTENT = http_response("200 OK", b"content", "image/png")
 MIB = 1024 * 1024

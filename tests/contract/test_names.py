@@ -10,9 +10,9 @@ from common.adapters.switched_off import SwitchedOffNameStore
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from gateway.accounts.read_names import search_names
-from tests.support.audit_entries import an_entry
-from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE, PICTURE, slug
+from tests.support.api.gateway import ADMIN, ALICE, PICTURE, slug
+from tests.support.rows.audit_entries import an_entry
+from tests.support.rows.builders import image
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 from worker.upkeep.erase_accounts import erase_accounts

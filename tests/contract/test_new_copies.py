@@ -11,8 +11,8 @@ from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable
 from tests.contract.keyed_images import COPY, KEY, add, copy_at, on_sql
-from tests.support.builders import rendition_of
-from tests.support.image_stores import HOUR, RESULT, completed, due
+from tests.support.rows.builders import rendition_of
+from tests.support.rows.image_stores import HOUR, RESULT, completed, due
 
 
 async def test_a_copy_is_completed_and_is_neither_work_nor_quota(images):

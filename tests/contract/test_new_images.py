@@ -11,8 +11,8 @@ from common.domain.images.image import Image, Priority, Usage
 from common.domain.images.rendition import AskedBy
 from common.errors import QuotaExceeded
 from common.ports.event_log import BEGINNING
-from tests.support.builders import image, job, rendition_of, several
-from tests.support.image_stores import HOUR
+from tests.support.rows.builders import image, job, rendition_of, several
+from tests.support.rows.image_stores import HOUR
 
 FIVE = [f"resize:{width}" for width in range(100, 600, 100)]
 

@@ -19,13 +19,13 @@ from minio.versioningconfig import VersioningConfig
 from common.adapters.origins.web import WebOrigin
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.blob_store import CHUNK_BYTES
-from tests.support.origin_places import LARGE, at_server, origin_at, write
-from tests.support.origin_places import bucket as bucket
-from tests.support.origin_places import place as place
-from tests.support.origin_places import site as site
-from tests.support.origins import WebSite
+from tests.support.by_path.origin_places import LARGE, at_server, origin_at, write
+from tests.support.by_path.origin_places import bucket as bucket
+from tests.support.by_path.origin_places import place as place
+from tests.support.by_path.origin_places import site as site
+from tests.support.by_path.origins import WebSite
 from tests.support.released.record import object_store
-from tests.support.sockets import ScriptedHttp, Server, free_port, http_response, silence
+from tests.support.servers.sockets import ScriptedHttp, Server, free_port, http_response, silence
 
 
 async def read(origin, path, validator="", target=""):

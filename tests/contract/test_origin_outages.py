@@ -4,8 +4,8 @@ import pytest
 
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import PartRequest
-from tests.support.origin_places import at_server, origin_at
-from tests.support.sockets import ScriptedHttp, Server, http_response
+from tests.support.by_path.origin_places import at_server, origin_at
+from tests.support.servers.sockets import ScriptedHttp, Server, http_response
 
 
 def s3_error(status, code):

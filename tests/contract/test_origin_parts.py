@@ -13,11 +13,11 @@ import pytest
 from common.domain.delivery.byte_range import ByteRange
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import PartRequest
-from tests.support.origin_places import LARGE, at_server, origin_at, write
-from tests.support.origin_places import bucket as bucket
-from tests.support.origin_places import place as place
-from tests.support.origin_places import site as site
-from tests.support.sockets import ScriptedHttp, Server, http_response, request_line
+from tests.support.by_path.origin_places import LARGE, at_server, origin_at, write
+from tests.support.by_path.origin_places import bucket as bucket
+from tests.support.by_path.origin_places import place as place
+from tests.support.by_path.origin_places import site as site
+from tests.support.servers.sockets import ScriptedHttp, Server, http_response, request_line
 
 FILE = b"0123456789"
 PACKED = gzip.compress(FILE)

@@ -15,10 +15,10 @@ from common.adapters.minio import MinioBlobStore
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import Bucket
 from tests.contract.other_stores import CHECKSUM_MODE, Backblaze, Ceph, FakeS3, Hetzner, Stored, digest, error, store_on
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ALICE, PICTURE, running
-from tests.support.sockets import http_response
-from tests.support.world import World
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ALICE, PICTURE, running
+from tests.support.servers.sockets import http_response
+from tests.support.worlds.world import World
 
 # Several pieces, all different.
 CONTENT = random.Random(0).randbytes(700_000)

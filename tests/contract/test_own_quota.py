@@ -7,10 +7,10 @@ import pytest
 
 from common.adapters.sql.accounts.quotas import SqlQuotaStore
 from gateway.state import Gateway
-from tests.support.databases import recorded
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug
-from tests.support.tickets import send, ticket
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, slug
+from tests.support.api.tickets import send, ticket
+from tests.support.servers.databases import recorded
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

@@ -12,8 +12,8 @@ from common.adapters.sql.jobs.states import failing
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import jobs_of
 from common.ports.catalog import ListFilter
-from tests.support.builders import several
-from tests.support.image_stores import FAILURE, HOUR, RESULT
+from tests.support.rows.builders import several
+from tests.support.rows.image_stores import FAILURE, HOUR, RESULT
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

@@ -8,8 +8,8 @@ from common.adapters.sql.sources.findings import record_finding
 from common.domain.images.image import Image, OriginCopy, Priority
 from common.domain.sources.fetch import Finding
 from tests.contract.keyed_images import COPY, KEY, WORK, add, end, holder, new, on_postgres, replacing
-from tests.support.builders import job
-from tests.support.image_stores import HOUR
+from tests.support.rows.builders import job
+from tests.support.rows.image_stores import HOUR
 
 
 async def begin(images):

@@ -13,9 +13,9 @@ from common.domain.jobs.report import Tally
 from common.domain.processings.processing import parse
 from common.ports.blob_store import Bucket
 from gateway.images.add_rendition import add_rendition, further_rendition
-from tests.support.builders import cause
-from tests.support.operated import Operated
-from tests.support.world import DISPATCH, RENDITIONS, RETRY, STALE
+from tests.support.rows.builders import cause
+from tests.support.worlds.operated import Operated
+from tests.support.worlds.world import DISPATCH, RENDITIONS, RETRY, STALE
 from worker.jobs.dispatch_due import dispatch_due
 
 pytestmark = pytest.mark.parametrize(

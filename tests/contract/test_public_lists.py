@@ -4,12 +4,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from common.adapters.sql.images import catalog
+from common.adapters.sql.images.listing import catalog
 from common.domain.images.change import Change
 from common.ports.catalog import ListFilter
 from tests.contract.keyed_images import new
-from tests.support.gateway import ALICE
-from tests.support.image_stores import HOUR
+from tests.support.api.gateway import ALICE
+from tests.support.rows.image_stores import HOUR
 
 NOW = datetime.now(UTC)
 DAY = timedelta(days=1)

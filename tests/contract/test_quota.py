@@ -9,10 +9,10 @@ from common.domain.images.image import IdempotencyKey, Image, Usage
 from common.errors import QuotaExceeded
 from common.formats import Limits
 from gateway.images.add_rendition import RenditionPolicy, add_rendition
-from tests.support.builders import image, rendition_of
-from tests.support.gateway import World
-from tests.support.image_stores import FAILURE, HOUR, RESULT, added, completed, failed
-from tests.support.stores import AllStores
+from tests.support.api.gateway import World
+from tests.support.rows.builders import image, rendition_of
+from tests.support.rows.image_stores import FAILURE, HOUR, RESULT, added, completed, failed
+from tests.support.rows.stores import AllStores
 
 KEY = IdempotencyKey(text="a key", fingerprint="1")
 

@@ -13,8 +13,15 @@ from common.adapters.redis.rate_limiter import RedisRateLimiter
 from common.errors import RateLimited, Unavailable
 from common.ports.work_limits import RateLimiter
 from tests.support.polling import eventually
-from tests.support.redis_servers import Tap, counted, hangs_up, proxy_to_redis, says_that_it_is_loading, speaks_no_redis
-from tests.support.sockets import Handler, Server, free_port, silence
+from tests.support.servers.redis_servers import (
+    Tap,
+    counted,
+    hangs_up,
+    proxy_to_redis,
+    says_that_it_is_loading,
+    speaks_no_redis,
+)
+from tests.support.servers.sockets import Handler, Server, free_port, silence
 
 LIMIT_SECONDS = 0.5
 # A call that waited for this limit would outlast the test's own timeout.

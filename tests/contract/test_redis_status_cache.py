@@ -12,10 +12,16 @@ from redis.asyncio import Redis
 from common.adapters.redis import RedisClient, RedisStatusCache
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.status_cache import StatusCache
-from tests.support.builders import image
 from tests.support.polling import eventually, wait_until
-from tests.support.redis_servers import counted, hangs_up, proxy_to_redis, says_that_it_is_loading, speaks_no_redis
-from tests.support.sockets import Handler, Server, free_port, silence
+from tests.support.rows.builders import image
+from tests.support.servers.redis_servers import (
+    counted,
+    hangs_up,
+    proxy_to_redis,
+    says_that_it_is_loading,
+    speaks_no_redis,
+)
+from tests.support.servers.sockets import Handler, Server, free_port, silence
 from tests.support.virtual_time import in_virtual_time, now
 
 LIMIT_SECONDS = 0.5

@@ -8,10 +8,10 @@ from redis.asyncio import Redis
 
 from common.adapters.redis import RedisClient, RedisStatusNotifier, notifier
 from common.domain.ids import uuid7
-from tests.support.caches import until_heard
 from tests.support.polling import eventually
-from tests.support.redis_servers import Tap, proxy_to_redis
-from tests.support.sockets import Server, free_port
+from tests.support.rows.caches import until_heard
+from tests.support.servers.redis_servers import Tap, proxy_to_redis
+from tests.support.servers.sockets import Server, free_port
 
 
 @pytest.fixture(autouse=True)

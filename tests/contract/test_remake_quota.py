@@ -9,9 +9,9 @@ from common.domain.images.image import Priority
 from common.domain.processings.processing import parse
 from common.errors import QuotaExceeded
 from gateway.images.add_rendition import add_named_rendition, expected_bytes_of
-from tests.support import builders
-from tests.support.remakes import Library
-from tests.support.world import LEASE, RENDITIONS
+from tests.support.rows import builders
+from tests.support.worlds.remakes import Library
+from tests.support.worlds.world import LEASE, RENDITIONS
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

@@ -6,9 +6,9 @@ from dataclasses import replace
 from common.domain.images.image import Priority
 from common.domain.images.rendition import Remake
 from tests.contract.keyed_images import add, on_postgres, on_sql
-from tests.support.builders import cause
-from tests.support.databases import OTHERS, poll, transaction
-from tests.support.image_stores import HOUR, PAST, RESULT
+from tests.support.rows.builders import cause
+from tests.support.rows.image_stores import HOUR, PAST, RESULT
+from tests.support.servers.databases import OTHERS, poll, transaction
 
 
 @on_sql

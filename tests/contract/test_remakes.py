@@ -33,11 +33,11 @@ from common.usecases.finish_deletion import finish_deletion
 from common.usecases.free_results import delete_expired_results
 from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.remake_rendition import free_rendition, repair_result
-from tests.support import builders
-from tests.support.disturbed import Killed
-from tests.support.shelf import A, B, C, Shelf
-from tests.support.store_image import store_image
-from tests.support.world import ALICE, LEASE, RENDITIONS, STALE
+from tests.support.rows import builders
+from tests.support.rows.store_image import store_image
+from tests.support.worlds.disturbed import Killed
+from tests.support.worlds.shelf import A, B, C, Shelf
+from tests.support.worlds.world import ALICE, LEASE, RENDITIONS, STALE
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

@@ -37,10 +37,10 @@ from common.ports.render_calls import MeasureRequest, RenderedPicture, RenderReq
 from gateway.admission import Limit, Shares
 from gateway.images.call_worker import WorkerCall, measure_on_worker
 from gateway.limits import GatewayLimits
-from tests.support.brokers import running_valkey
-from tests.support.databases import execute
 from tests.support.polling import eventually
-from tests.support.reports import a_report
+from tests.support.rows.reports import a_report
+from tests.support.servers.brokers import running_valkey
+from tests.support.servers.databases import execute
 
 NO_REDIS = "redis://127.0.0.1:1"
 # While this key exists, gateways believe that a worker reads calls from Redis.

@@ -11,8 +11,8 @@ from common.domain.processings.processing import parse
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.blob_store import Bucket
 from gateway.images.add_rendition import add_rendition, further_rendition
-from tests.support.remakes import Library
-from tests.support.world import RENDITIONS
+from tests.support.worlds.remakes import Library
+from tests.support.worlds.world import RENDITIONS
 
 FOUR = replace(RENDITIONS, max_renditions=4)
 FIRST = "resize:10"

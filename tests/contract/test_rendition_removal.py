@@ -11,8 +11,8 @@ from common.domain.images.image_edit import delete_name
 from common.domain.images.rendition import CANCELLATION, AskedBy, ImageStatus
 from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
 from tests.contract.keyed_images import COPY, new
-from tests.support.builders import rendition_of, several
-from tests.support.image_stores import HOUR, RESULT, completed
+from tests.support.rows.builders import rendition_of, several
+from tests.support.rows.image_stores import HOUR, RESULT, completed
 
 
 async def named(images, upload, name, processing, room=10):

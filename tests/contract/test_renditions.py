@@ -12,9 +12,9 @@ from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.jobs.job import Job, jobs_of
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.catalog import ListFilter
-from tests.support.builders import cause, image, image_of, rendition_of, several, with_rendition
-from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due, due_deletions
-from tests.support.stores import AllStores
+from tests.support.rows.builders import cause, image, image_of, rendition_of, several, with_rendition
+from tests.support.rows.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due, due_deletions
+from tests.support.rows.stores import AllStores
 
 UPLOADED, QUEUED, PROCESSING, COMPLETED, FAILED = ImageStatus
 
@@ -171,7 +171,7 @@ async def test_pages_by_status_have_no_gaps(images: AllStores) -> None:
 async def test_a_page_of_very_many_renditions_ends_early(
     images: AllStores, are_alike: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("common.adapters.sql.images.catalog.PAGE_ROWS", 10)
+    monkeypatch.setattr("common.adapters.sql.images.listing.catalog.PAGE_ROWS", 10)
     names = dict.fromkeys("abc", "flip")
     uploads = [
         image(processing="flip", names=names) if are_alike else several("flip", "mirror", "resize:1") for _ in range(8)

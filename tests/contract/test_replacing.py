@@ -10,7 +10,7 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
-from common.adapters.sql.images.image_keys import finish_replacements
+from common.adapters.sql.images.keys.image_keys import finish_replacements
 from common.adapters.sql.jobs.states import completing, failing
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey, Image, OriginCopy, Priority, Usage
@@ -34,8 +34,8 @@ from tests.contract.keyed_images import (
     replacing,
     size_of,
 )
-from tests.support.builders import job, rendition_of
-from tests.support.image_stores import FAILURE, HOUR, RESULT
+from tests.support.rows.builders import job, rendition_of
+from tests.support.rows.image_stores import FAILURE, HOUR, RESULT
 
 
 def labels(image):

@@ -10,9 +10,9 @@ from common.adapters.sql.jobs.tables import WORKER_REPORTS
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import jobs_of
 from common.ports.report_store import FailureCount
-from tests.support.builders import cause, several
-from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
-from tests.support.reports import a_report
+from tests.support.rows.builders import cause, several
+from tests.support.rows.image_stores import ERROR, FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
+from tests.support.rows.reports import a_report
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True

@@ -6,7 +6,7 @@ from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image_keys import has_lost_target
 from tests.contract.keyed_images import KEY, add, end, holder, new, replacing
-from tests.support.image_stores import HOUR
+from tests.support.rows.image_stores import HOUR
 
 TRASH = Change(trashed=True)
 RESTORE = Change(trashed=False)

@@ -12,9 +12,9 @@ from common.domain.images.rendition import AskedBy, Failure, FailureCode
 from common.domain.jobs.job_selection import JobSelection
 from common.errors import QuotaExceeded
 from gateway.overview import read_overview
-from tests.support.builders import rendition_of, several, with_rendition
-from tests.support.gateway import ADMIN, ALICE, BOB, running, slug
-from tests.support.image_stores import HOUR, RESULT
+from tests.support.api.gateway import ADMIN, ALICE, BOB, running, slug
+from tests.support.rows.builders import rendition_of, several, with_rendition
+from tests.support.rows.image_stores import HOUR, RESULT
 
 RETRIES = "/api/v1/retries"
 

@@ -8,8 +8,8 @@ from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import AskedBy
 from common.errors import KeyTaken
 from tests.contract.keyed_images import COPY, KEY, LABELS, add, end, holder, new, on_postgres, replacing
-from tests.support.builders import rendition_of
-from tests.support.image_stores import HOUR
+from tests.support.rows.builders import rendition_of
+from tests.support.rows.image_stores import HOUR
 
 AREA = "redact:10x10+5+5"
 FACES = "redact:faces"

@@ -8,9 +8,9 @@ from common.domain.images.label_checks import folded
 from common.domain.images.search_text import searched_form
 from common.ports.catalog import ListFilter
 from tests.contract.labelled_images import listed
-from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE
-from tests.support.image_stores import HOUR, RESULT
+from tests.support.api.gateway import ADMIN, ALICE
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import HOUR, RESULT
 
 IMAGES = "/api/v1/images"
 TAGS = "/api/v1/tags"

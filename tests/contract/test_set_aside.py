@@ -18,9 +18,9 @@ from common.domain.images.set_aside import set_aside_key
 from common.domain.wrong_clock import RetentionClock
 from common.errors import Full, Unavailable
 from common.ports.blob_store import Bucket
-from tests.support.disturbed import Down
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE
-from tests.support.stored_rows import put_back, take_out
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE
+from tests.support.rows.stored_rows import put_back, take_out
+from tests.support.worlds.disturbed import Down
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores, sweep_if_due
 from worker.upkeep.erase_accounts import erase_accounts

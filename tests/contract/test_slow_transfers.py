@@ -14,8 +14,8 @@ import pytest
 
 from common.ports.blob_store import Bucket
 from tests.contract.scripted_s3 import DONE, store_at
-from tests.support.origin_places import at_server, origin_at
-from tests.support.sockets import Server, http_response
+from tests.support.by_path.origin_places import at_server, origin_at
+from tests.support.servers.sockets import Server, http_response
 
 PIECE = bytes(4096)
 PIECES = 30

@@ -18,9 +18,9 @@ from common.usecases.announce import announce
 from common.usecases.retry_jobs import update_cache
 from gateway.responses.reading import entity_tag
 from tests.contract.keyed_images import add, end, replacing
-from tests.support.builders import cause, rendition_of
-from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, RESULT, claimed, failed
-from tests.support.stored_rows import lock_job
+from tests.support.rows.builders import cause, rendition_of
+from tests.support.rows.image_stores import ERROR, FAILURE, HOUR, PAST, RESULT, claimed, failed
+from tests.support.rows.stored_rows import lock_job
 
 pytestmark = pytest.mark.parametrize("images", ["postgres"], indirect=True)
 

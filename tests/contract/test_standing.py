@@ -13,8 +13,8 @@ from common.domain.images.remake import request_remake
 from common.domain.images.rendition import AskedBy
 from common.domain.visibility.uncovering import hiding_renditions
 from tests.contract.keyed_images import KEY, add, end, on_sql
-from tests.support.builders import rendition_of
-from tests.support.image_stores import HOUR
+from tests.support.rows.builders import rendition_of
+from tests.support.rows.image_stores import HOUR
 
 AREA = "redact:10x10+5+5"
 

@@ -17,7 +17,7 @@ from common.domain.images.image import Image, OriginCopy
 from common.domain.images.key_state import Awaits, Holds, KeyState, Superseded, Trashed, TrashedVersion, Unkeyed
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
 from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION, StatusCache
-from tests.support.builders import image
+from tests.support.rows.builders import image
 
 THEN = "2026-01-02T03:04:05Z"
 STORED_FORMS = [

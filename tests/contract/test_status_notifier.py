@@ -11,7 +11,7 @@ from common.adapters.memory import MemoryStatusNotifier
 from common.adapters.redis import RedisClient, RedisStatusNotifier
 from common.domain.ids import uuid7
 from common.ports.status_cache import StatusNotifier
-from tests.support.caches import until_heard
+from tests.support.rows.caches import until_heard
 
 # Long enough for a notification that must not arrive to have arrived.
 SHORT_SECONDS = 0.2

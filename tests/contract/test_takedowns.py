@@ -3,13 +3,13 @@
 import pytest
 from sqlalchemy import select, update
 
-from common.adapters.sql.images import takedowns
+from common.adapters.sql.images.hiding import takedowns
 from common.adapters.sql.images.tables import TRASHED_FILES
 from tests.contract.keyed_images import on_sql
-from tests.support.gateway import ADMIN, ALICE, BOB, slug
-from tests.support.pictures import photo_jpeg
-from tests.support.publisher import KEY, link_of, publishing
-from tests.support.sources import CAT, NEW, OLD, signed
+from tests.support.api.gateway import ADMIN, ALICE, BOB, slug
+from tests.support.by_path.publisher import KEY, link_of, publishing
+from tests.support.by_path.sources import CAT, NEW, OLD, signed
+from tests.support.files.pictures import photo_jpeg
 
 pytestmark = on_sql
 TWIN = "/s/shop/twin.jpg"

@@ -10,8 +10,8 @@ from common.domain.ids import uuid7
 from common.domain.images.image import IdempotencyKey
 from common.errors import QuotaExceeded, TicketExpired
 from common.ports.image_store import AddedImage
-from tests.support.builders import image
-from tests.support.image_stores import HOUR
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import HOUR
 
 KEY = IdempotencyKey(text="a key", fingerprint="1")
 

@@ -6,11 +6,11 @@ import pytest
 
 from common.domain.accounts.ticket import Ticket
 from common.domain.ids import uuid7
-from tests.support.api_keys import api_key
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ALICE, PICTURE, slug
-from tests.support.image_stores import HOUR
-from tests.support.tickets import TICKETS, send
+from tests.support.access.api_keys import api_key
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ALICE, PICTURE, slug
+from tests.support.api.tickets import TICKETS, send
+from tests.support.rows.image_stores import HOUR
 
 ENDED = (410, "ticket-expired")
 

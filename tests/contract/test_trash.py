@@ -28,8 +28,8 @@ from tests.contract.keyed_images import (
     replacing,
 )
 from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
-from tests.support.builders import rendition_of, with_rendition
-from tests.support.image_stores import HOUR
+from tests.support.rows.builders import rendition_of, with_rendition
+from tests.support.rows.image_stores import HOUR
 
 
 async def former_keys(images, *versions):

@@ -14,10 +14,10 @@ from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, Lane, jobs_of
 from common.domain.jobs.turn_cost import estimated_seconds
 from common.ports.job_store import NEXT_TURNS
 from common.ports.upkeep import DueWork
-from tests.support.builders import cause, rendition_of, several
-from tests.support.image_stores import ERROR, HOUR, PAST, added, age_messages, completed, due, queued
 from tests.support.polling import eventually
-from tests.support.stored_rows import lock_job
+from tests.support.rows.builders import cause, rendition_of, several
+from tests.support.rows.image_stores import ERROR, HOUR, PAST, added, age_messages, completed, due, queued
+from tests.support.rows.stored_rows import lock_job
 
 HIGH, NORMAL, LOW = Priority
 LINK = {"priority": HIGH, "asked_by": AskedBy.LINK}

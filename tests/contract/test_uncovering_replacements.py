@@ -3,10 +3,10 @@
 import pytest
 
 from tests.contract.keyed_images import on_sql
-from tests.support.gateway import slug
-from tests.support.publisher import KEY, WAITING, link_of, publishing
-from tests.support.replacements import directly
-from tests.support.sources import CAT, NEW, OLD
+from tests.support.api.gateway import slug
+from tests.support.api.replacements import directly
+from tests.support.by_path.publisher import KEY, WAITING, link_of, publishing
+from tests.support.by_path.sources import CAT, NEW, OLD
 
 pytestmark = on_sql
 REDACT = "redact:10x10+5+5"

@@ -18,11 +18,11 @@ from common.domain.sign_of_life import SignRecord
 from common.domain.sources.variant import VariantId
 from common.ports.upkeep import DueWork, Upkeep
 from common.ports.variant_store import VariantUse
-from tests.support.builders import image
-from tests.support.image_stores import EVERY_STATE, HOUR, PAST, added, age_keys, claimed, completed, failed, queued
+from tests.support.api.webhooks import webhook
 from tests.support.polling import eventually
-from tests.support.stores import AllStores
-from tests.support.webhooks import webhook
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import EVERY_STATE, HOUR, PAST, added, age_keys, claimed, completed, failed, queued
+from tests.support.rows.stores import AllStores
 
 DAY = timedelta(days=1)
 MINUTE = timedelta(minutes=1)

@@ -9,9 +9,9 @@ from common.adapters.minio.client import S3Client
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 from tests.contract.other_stores import Backblaze, FakeS3, store_on
-from tests.support import garage
 from tests.support.repeats import repeats
-from tests.support.seaweedfs import running_seaweedfs
+from tests.support.servers import garage
+from tests.support.servers.seaweedfs import running_seaweedfs
 
 MD5 = "Content-MD5"
 CRC32 = "x-amz-checksum-crc32"

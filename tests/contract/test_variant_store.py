@@ -7,7 +7,7 @@ from common.domain.ids import uuid7
 from common.domain.images.image import OriginCopy
 from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, day_of
 from common.ports.variant_store import VariantUse
-from tests.support.image_stores import HOUR, added
+from tests.support.rows.image_stores import HOUR, added
 
 NOW = datetime.now(UTC)
 TODAY = day_of(NOW)

@@ -12,9 +12,9 @@ from common.domain.jobs.report import Tally
 from common.errors import PictureRefused
 from gateway.images.delete_image import delete_rendition
 from gateway.jobs.cancel_jobs import cancel_page
-from tests.support.image_stores import HOUR
-from tests.support.shelf import A, C, Shelf
-from tests.support.world import DISPATCH, RENDITIONS
+from tests.support.rows.image_stores import HOUR
+from tests.support.worlds.shelf import A, C, Shelf
+from tests.support.worlds.world import DISPATCH, RENDITIONS
 from worker.jobs.dispatch_due import dispatch_due
 
 pytestmark = pytest.mark.parametrize(

@@ -13,9 +13,9 @@ from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
 from common.domain.ids import uuid7
 from common.errors import TooManyWebhooks
 from common.ports.event_log import BEGINNING
-from tests.support.image_stores import HOUR, completed, failed
-from tests.support.stores import AllStores, SqlStores
-from tests.support.webhooks import webhook
+from tests.support.api.webhooks import webhook
+from tests.support.rows.image_stores import HOUR, completed, failed
+from tests.support.rows.stores import AllStores, SqlStores
 
 pytestmark = pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
 NOW = timedelta(0)

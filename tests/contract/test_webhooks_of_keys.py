@@ -11,9 +11,9 @@ from cli.server.doctor.examine_ageing import examine_ageing
 from common.adapters.sql.accounts.tables import API_KEYS
 from common.domain.accounts.principal import Role
 from common.resources import WEBHOOKS
-from tests.support.api_keys import api_key
-from tests.support.gateway import ADMIN, ALICE, slug
-from tests.support.image_stores import HOUR, completed
+from tests.support.access.api_keys import api_key
+from tests.support.api.gateway import ADMIN, ALICE, slug
+from tests.support.rows.image_stores import HOUR, completed
 from worker.upkeep.erase_accounts import erase_accounts
 
 pytestmark = pytest.mark.parametrize(
@@ -26,7 +26,7 @@ URL = "https://localhost/hook"
 
 @pytest.fixture(autouse=True)
 def any_address(monkeypatch):
-    monkeypatch.setattr("tests.support.webhooks.NO_WEB.check", lambda url: None)
+    monkeypatch.setattr("tests.support.api.webhooks.NO_WEB.check", lambda url: None)
 
 
 async def created(world, caller, **body):

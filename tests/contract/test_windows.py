@@ -9,11 +9,11 @@ from sqlalchemy import select
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.change import Change
 from tests.contract.keyed_images import add, end, on_sql, replacing
-from tests.support.gateway import ADMIN, ALICE, slug
-from tests.support.pictures import photo_jpeg
+from tests.support.api.gateway import ADMIN, ALICE, slug
+from tests.support.by_path.publisher import after, link_of, publishing
+from tests.support.by_path.sources import CAT, NEW, OLD, signed
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.support.publisher import after, link_of, publishing
-from tests.support.sources import CAT, NEW, OLD, signed
 
 pytestmark = on_sql
 THIRD = photo_jpeg(56, 40)

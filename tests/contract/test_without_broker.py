@@ -12,10 +12,10 @@ from common.adapters.memory import MemoryQueue
 from common.config.settings import load
 from common.domain.images.rendition import ImageStatus
 from common.errors import Unavailable
-from tests.support.builders import cause
 from tests.support.polling import eventually
-from tests.support.remakes import Library
-from tests.support.world import LEASE
+from tests.support.rows.builders import cause
+from tests.support.worlds.remakes import Library
+from tests.support.worlds.world import LEASE
 from worker.app import run_worker
 
 pytestmark = pytest.mark.parametrize(

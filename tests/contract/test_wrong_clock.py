@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 from common.domain.wrong_clock import RetentionClock
 from tests.contract.keyed_images import add, end, holder, on_sql, replacing
-from tests.support.image_stores import HOUR
-from tests.support.stored_rows import set_image_columns
+from tests.support.rows.image_stores import HOUR
+from tests.support.rows.stored_rows import set_image_columns
 
 YEAR = timedelta(days=365)
 

@@ -24,13 +24,13 @@ from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap
 from common.wiring import open_blobs
 from tests.conftest import require_services
-from tests.support.broker import management_url
-from tests.support.databases import migrated_template
-from tests.support.forked import ForkedServer, ForkedStack
-from tests.support.nginx import nginx_before
-from tests.support.pgbouncer import through_pgbouncer
-from tests.support.redis_servers import claimed_database
-from tests.support.stack import OneServer, Stack
+from tests.support.deployment.nginx import nginx_before
+from tests.support.running.forked import ForkedServer, ForkedStack
+from tests.support.running.stack import OneServer, Stack
+from tests.support.servers.broker import management_url
+from tests.support.servers.databases import migrated_template
+from tests.support.servers.pgbouncer import through_pgbouncer
+from tests.support.servers.redis_servers import claimed_database
 
 # scripts/release tries another installation on the session's stacks, and a fork would run this one.
 _SessionStack = Stack if os.environ.get("TEST_PROGRAM") else ForkedStack

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import on_one_stack, on_serve_and_through_nginx
-from tests.support.pictures import photo_jpeg
-from tests.support.stack import Stack
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.stack import Stack
 
 LIMIT = 10_485_760
 

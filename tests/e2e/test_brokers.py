@@ -14,14 +14,14 @@ import httpx
 import pytest
 
 from tests.e2e.conftest import own_services
-from tests.support.brokers import broker_environment
-from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess, ForkedStack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.repeats import repeats
-from tests.support.stack import free_port
-from tests.support.trace_collector import Collector
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess, ForkedStack
+from tests.support.running.stack import free_port
+from tests.support.servers.brokers import broker_environment
+from tests.support.servers.trace_collector import Collector
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ from PIL import Image
 
 from common.runtime.http_server import allow_open_files
 from tests.e2e.conftest import on_serve_and_through_nginx
-from tests.support.gateway_server import END, FORM, PART
-from tests.support.pictures import photo_jpeg
+from tests.support.api.gateway_server import END, FORM, PART
+from tests.support.files.pictures import photo_jpeg
 
 pytestmark = pytest.mark.slow
 

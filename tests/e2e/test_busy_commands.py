@@ -16,8 +16,8 @@ from common.errors import Unavailable
 from gateway.admission import Limit, Shares
 from image_processor_client import retries
 from image_processor_client.network import AsyncNetwork
-from tests.support.commands import run_command
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.commands import run_command
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("command", ["import", "push"])]
 

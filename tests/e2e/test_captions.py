@@ -10,12 +10,12 @@ from uuid import uuid4
 import asyncpg
 import pytest
 
-from tests.support.commands import run_command
-from tests.support.credited_files import saved, xmp
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.forked import ForkedServer
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.files.credited_files import saved, xmp
 from tests.support.polling import wait_until
 from tests.support.repeats import repeats
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedServer
 
 IMAGES = "/api/v1/images"
 FILES = Path(__file__).parents[1] / "data" / "captions"

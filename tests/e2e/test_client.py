@@ -14,11 +14,11 @@ import pytest
 from PIL import Image
 
 from image_processor_client import ApiKey, AsyncClient, Client, LinkSigner, Password, ProcessingFailed, Refused
+from tests.support.api.clients import Either, either
 from tests.support.chaos.proxy import Proxy
-from tests.support.clients import Either, either
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.support.stack import OneServer, Stack
+from tests.support.running.stack import OneServer, Stack
 
 pytestmark = pytest.mark.slow
 

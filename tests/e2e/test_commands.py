@@ -12,12 +12,12 @@ import httpx
 import pytest
 from PIL import Image
 
-from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess
-from tests.support.pasted_upload import paste_upload
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.pasted_upload import paste_upload
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Stack, free_port
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess
+from tests.support.running.stack import PROGRAM, Stack, free_port
 
 pytestmark = pytest.mark.slow
 

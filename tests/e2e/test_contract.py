@@ -16,9 +16,9 @@ import pytest
 from PIL import Image
 
 from tests.e2e.conftest import also_through_nginx, on_one_stack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 JPEG = photo_jpeg(320, 240)
 

@@ -17,10 +17,10 @@ import pytest
 from common.ports.blob_store import IN_MEMORY_BYTES
 from tests.e2e.conftest import stack_of_its_own
 from tests.support.chaos.system import children_of
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.repeats import repeats
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 pytestmark = pytest.mark.slow
 

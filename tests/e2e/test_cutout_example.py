@@ -18,8 +18,8 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from tests.support.onnx_models import install_into, make_model, onnx_environment
-from tests.support.stack import OneServer
+from tests.support.imaging.onnx_models import install_into, make_model, onnx_environment
+from tests.support.running.stack import OneServer
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cutout")]
 

@@ -16,9 +16,9 @@ from uuid import uuid5
 import pytest
 
 from common.domain.accounts.demo_accounts import BACKEND, SUBJECTS
-from tests.support.forked import ForkedStack
-from tests.support.programs import missing
-from tests.support.sockets import free_port
+from tests.support.running.forked import ForkedStack
+from tests.support.servers.programs import missing
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

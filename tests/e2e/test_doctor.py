@@ -13,10 +13,10 @@ import pytest
 
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
-from tests.support.broker import open_broker
-from tests.support.commands import run_command
-from tests.support.databases import execute
-from tests.support.stack import Stack, free_port
+from tests.support.running.commands import run_command
+from tests.support.running.stack import Stack, free_port
+from tests.support.servers.broker import open_broker
+from tests.support.servers.databases import execute
 
 pytestmark = pytest.mark.slow
 

@@ -15,11 +15,11 @@ from urllib.parse import parse_qs, urlencode, urljoin, urlsplit
 import httpx
 import pytest
 
-from cli.embedded.settings import embedded_settings
+from cli.one_process.settings import embedded_settings
 from common.wiring import open_dev_issuer
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
-from tests.support.stack import Stack
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack
 
 pytestmark = pytest.mark.slow
 

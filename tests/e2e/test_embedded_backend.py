@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from image_processor_client import Client, ClientCredentials
-from tests.support.commands import run_command
-from tests.support.forked import ForkedStack
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedStack
 
 pytestmark = pytest.mark.slow
 

@@ -13,12 +13,12 @@ from common.domain.accounts.principal import Role, pseudonym
 from common.errors import BlobNotFound
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
-from tests.support.commands import run_command
-from tests.support.credited_files import saved, xmp
-from tests.support.pictures import photo_jpeg
+from tests.support.api.webhooks import webhook
+from tests.support.files.credited_files import saved, xmp
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.receivers import receiving
-from tests.support.webhooks import webhook
+from tests.support.running.commands import run_command
+from tests.support.servers.receivers import receiving
 
 JPEG = photo_jpeg(64, 48)
 

@@ -3,8 +3,8 @@
 import json
 
 from tests.e2e.conftest import also_through_nginx
-from tests.support.pictures import photo_jpeg
-from tests.support.stack import Stack
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.stack import Stack
 
 
 @also_through_nginx

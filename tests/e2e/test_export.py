@@ -14,12 +14,12 @@ import pytest
 from minio import Minio
 
 from cli.installation import run_with_ports, settings_for
-from cli.moving.importing.manifest import PENDING, UNFINISHED
+from cli.moving.importing.exports.manifest import PENDING, UNFINISHED
 from common.errors import Unreadable
 from image_processor_client import AsyncClient, Client, Refused
 from tests.conftest import require_services
-from tests.support.commands import run_command
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.commands import run_command
 
 pytestmark = pytest.mark.slow
 

@@ -20,11 +20,11 @@ from cli.main import main
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
 from tests.support.chaos.proxy import Proxy
-from tests.support.commands import Ended, run_command
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack, free_port
+from tests.support.running.commands import Ended, run_command
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 

@@ -9,9 +9,9 @@ import httpx
 import pytest
 
 from cli.api import api_client
-from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess
 from tests.support.polling import wait_until
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess
 
 pytestmark = pytest.mark.slow
 

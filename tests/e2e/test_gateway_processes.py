@@ -21,12 +21,12 @@ from prometheus_client.parser import text_string_to_metric_families
 from bench import processes
 from common.config.settings import Settings
 from common.ports.blob_store import IN_MEMORY_BYTES
-from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.sockets import free_port
-from tests.support.stack import Process, Stack
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess
+from tests.support.running.stack import Process, Stack
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

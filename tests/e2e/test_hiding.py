@@ -23,16 +23,16 @@ from PIL import Image
 from PIL.PngImagePlugin import PngInfo
 
 from cli.messages import RequestFailed
-from cli.moving.importing.manifest import MANIFEST, Line
+from cli.moving.importing.exports.manifest import MANIFEST, Line
 from cli.pictures import visitor
 from cli.pictures.hide import command, review
 from cli.pictures.hide.step_edit import StepEdit
 from image_processor_client import AsyncClient, Client, Password, Refused
 from tests.e2e.conftest import standalone_with
-from tests.support.commands import run_command
-from tests.support.pdf_files import page, pdf
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pdf_files import page, pdf
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.running.commands import run_command
 
 pytestmark = pytest.mark.slow
 

@@ -11,10 +11,19 @@ from typing import Any
 
 import pytest
 
-from tests.support.mutations import mutated
-from tests.support.pictures import chunk, exif_bomb, huge_header_png, photo, photo_jpeg, raw_png, stored, with_exif
-from tests.support.seeds import seeds
-from tests.support.stack import Stack
+from tests.support.files.mutations import mutated
+from tests.support.files.pictures import (
+    chunk,
+    exif_bomb,
+    huge_header_png,
+    photo,
+    photo_jpeg,
+    raw_png,
+    stored,
+    with_exif,
+)
+from tests.support.files.seeds import seeds
+from tests.support.running.stack import Stack
 
 pytestmark = pytest.mark.slow
 

@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 import pytest
 from PIL import Image
 
-from tests.support.forked import ForkedStack
-from tests.support.node import npm_install, run_in
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.repeats import repeats
+from tests.support.running.forked import ForkedStack
+from tests.support.running.node import npm_install, run_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("imgix")]
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from tests.support.forked import ForkedStack
-from tests.support.node import npm_install, run_in
-from tests.support.rendering import corners, is_near
+from tests.support.imaging.rendering import corners, is_near
+from tests.support.running.forked import ForkedStack
+from tests.support.running.node import npm_install, run_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("imgproxy")]
 

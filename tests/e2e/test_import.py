@@ -13,10 +13,10 @@ import pytest
 from minio import Minio
 
 from tests.conftest import require_services
-from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess, ForkedStack
-from tests.support.pictures import coloured_pdf, photo_jpeg
+from tests.support.files.pictures import coloured_pdf, photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess, ForkedStack
 
 pytestmark = pytest.mark.slow
 
@@ -186,7 +186,7 @@ def test_with_steps_a_damaged_picture_is_reported(collection):
 
 
 def test_no_bad_row_stops_the_rest(collection, shop, monkeypatch):
-    monkeypatch.setattr("cli.moving.importing.url_source.PAUSES_SECONDS", (0, 0))
+    monkeypatch.setattr("cli.moving.importing.sources.url_source.PAUSES_SECONDS", (0, 0))
     lines = [
         "URL;Key;Tags;Alt",
         "http://127.0.0.1:port/a;port",

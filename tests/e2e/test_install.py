@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from tests.support.stack import OneServer, Stack, free_port
+from tests.support.running.stack import OneServer, Stack, free_port
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ from contextlib import closing
 import httpx
 import pytest
 
-from tests.support.forked import ForkedServer
-from tests.support.nginx import nginx_before
+from tests.support.deployment.nginx import nginx_before
+from tests.support.running.forked import ForkedServer
 
 pytestmark = pytest.mark.slow
 SIZE = 2_000_000_000

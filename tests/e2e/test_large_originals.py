@@ -8,7 +8,7 @@ from PIL import Image
 
 from image_processor_client import Client, Password, Refused
 from tests.e2e.conftest import standalone_with
-from tests.support.rendering import corners, is_near
+from tests.support.imaging.rendering import corners, is_near
 
 pytestmark = pytest.mark.slow
 

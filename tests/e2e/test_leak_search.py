@@ -10,9 +10,9 @@ from contextlib import ExitStack, closing
 import pytest
 
 from tests.e2e.conftest import own_services
-from tests.support.forked import ForkedServer, ForkedStack
 from tests.support.leaks.search import Judge, search
 from tests.support.leaks.service import ForgetfulProcess, source_settings
+from tests.support.running.forked import ForkedServer, ForkedStack
 
 pytestmark = pytest.mark.slow
 

@@ -16,15 +16,15 @@ from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
 from tests.e2e.conftest import own_services
-from tests.support.brokers import BROKERS, own_queues
-from tests.support.census import PERIODS, census, leaks
 from tests.support.chaos.proxy import Proxy
-from tests.support.forked import ForkedServer, ForkedStack
-from tests.support.hurried import HurriedProcess
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.repeats import repeats
-from tests.support.sockets import free_port
+from tests.support.running.census import PERIODS, census, leaks
+from tests.support.running.forked import ForkedServer, ForkedStack
+from tests.support.running.hurried import HurriedProcess
+from tests.support.servers.brokers import BROKERS, own_queues
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -13,10 +13,10 @@ from common.config.settings import Settings
 from common.runtime.http_server import allow_open_files
 from tests.e2e.conftest import own_services
 from tests.support.chaos.system import children_of
-from tests.support.databases import poll
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
-from tests.support.stack import Stack
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack
+from tests.support.servers.databases import poll
 
 pytestmark = pytest.mark.slow
 

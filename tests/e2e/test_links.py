@@ -8,9 +8,9 @@ import httpx
 from PIL import Image
 
 from tests.e2e.conftest import also_through_nginx
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 
 @also_through_nginx

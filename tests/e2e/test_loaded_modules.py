@@ -9,8 +9,8 @@ from contextlib import closing
 import pytest
 
 from tests.e2e.conftest import own_services
-from tests.support.pictures import jpeg, photo
-from tests.support.stack import OneServer, Stack
+from tests.support.files.pictures import jpeg, photo
+from tests.support.running.stack import OneServer, Stack
 
 pytestmark = pytest.mark.slow
 

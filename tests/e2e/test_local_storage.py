@@ -9,9 +9,9 @@ from PIL import Image
 
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
-from tests.support.stack import Stack
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ import pytest
 
 from image_processor_client import Client, Password, Refused
 from tests.e2e.conftest import standalone_with
-from tests.support.long_animations import recording, size_and_duration
+from tests.support.files.long_animations import recording, size_and_duration
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.slow

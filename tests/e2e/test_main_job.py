@@ -13,10 +13,10 @@ from PIL import Image
 
 from gateway.responses.pictures import AHEAD_AT_ONCE
 from tests.e2e.conftest import also_through_nginx, on_one_stack
-from tests.support.pictures import photo_jpeg, photo_png
+from tests.support.files.pictures import photo_jpeg, photo_png
 from tests.support.polling import wait_until
-from tests.support.sockets import unsent_bytes
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
+from tests.support.servers.sockets import unsent_bytes
 
 
 @also_through_nginx

@@ -23,12 +23,12 @@ from prometheus_client.parser import text_string_to_metric_families
 from common.config.settings import Settings
 from tests.conftest import require_url
 from tests.e2e.conftest import own_services
-from tests.support.forked import ForkedProcess, ForkedStack
-from tests.support.observability import FOLDER, ROOT, dashboards, expressions, filled_in, rules, run_promtool
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.observability import FOLDER, ROOT, dashboards, expressions, filled_in, rules, run_promtool
+from tests.support.deployment.promql import Selector, read_query
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.promql import Selector, read_query
-from tests.support.stack import Process, Stack, free_port
+from tests.support.running.forked import ForkedProcess, ForkedStack
+from tests.support.running.stack import Process, Stack, free_port
 
 pytestmark = pytest.mark.slow
 

@@ -19,15 +19,15 @@ from uuid import uuid4
 import pytest
 
 from tests.e2e.conftest import own_services
-from tests.support.databases import execute
-from tests.support.forked import ForkedStack
-from tests.support.old_databases import LAST_OF_1, add_images, upgrade_to
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.released import LAST_RELEASE
 from tests.support.released.beside import PHOTO, program_of, width_of, within_major_version
 from tests.support.released.record import object_store
-from tests.support.stack import Process, Stack
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Process, Stack
+from tests.support.servers.databases import execute
+from tests.support.servers.old_databases import LAST_OF_1, add_images, upgrade_to
 
 pytestmark = [pytest.mark.slow, within_major_version]
 

@@ -22,11 +22,11 @@ import pytest
 from PIL import Image
 
 from image_processor_client import ApiKey, Client, Refused
-from tests.support.forked import ForkedServer
-from tests.support.onnx_models import make_model, onnx_environment
-from tests.support.pdf_files import page, pdf
-from tests.support.pictures import photo_jpeg
-from tests.support.video_files import video
+from tests.support.files.pdf_files import page, pdf
+from tests.support.files.pictures import photo_jpeg
+from tests.support.files.video_files import video
+from tests.support.imaging.onnx_models import make_model, onnx_environment
+from tests.support.running.forked import ForkedServer
 
 ROOT = Path(__file__).parents[2]
 EXAMPLE = ROOT / "examples/moderation"

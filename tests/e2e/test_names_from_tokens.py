@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.commands import run_command
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.running.commands import run_command
 
 
 @pytest.mark.slow

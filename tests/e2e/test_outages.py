@@ -14,13 +14,13 @@ import pytest
 from common.adapters.sql.accounts.issuer_keys import SqlIssuerKeyStore
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
-from tests.support.commands import run_command
-from tests.support.databases import opened
-from tests.support.forked import ForkedProcess, ForkedStack
-from tests.support.oidc_issuer import API, mint, running_issuer
-from tests.support.pictures import photo_jpeg
+from tests.support.access.oidc_issuer import API, mint, running_issuer
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack, free_port
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess, ForkedStack
+from tests.support.running.stack import Stack, free_port
+from tests.support.servers.databases import opened
 
 pytestmark = pytest.mark.slow
 

@@ -18,11 +18,11 @@ from prometheus_client.parser import text_string_to_metric_families
 from common.config.settings import Settings
 from tests.e2e.conftest import management, own_services
 from tests.support.chaos.proxy import Proxy
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Process, Stack
-from tests.support.stored_rows import STATUS
+from tests.support.rows.stored_rows import STATUS
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Process, Stack
 
 pytestmark = pytest.mark.slow
 

@@ -12,11 +12,11 @@ import pytest
 from PIL import Image, PngImagePlugin
 
 from common.config.settings import Settings
-from tests.support.commands import run_command
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack, free_port
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 

@@ -5,9 +5,9 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.support.forked import ForkedProcess
 from tests.support.polling import wait_until
-from tests.support.stack import free_port
+from tests.support.running.forked import ForkedProcess
+from tests.support.running.stack import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -13,14 +13,14 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from cli.embedded.settings import service_using
+from cli.one_process.settings import service_using
 from tests.e2e.conftest import on_one_stack
-from tests.support.commands import Ended, run_command
-from tests.support.held_push import GO, LAST, held_push
-from tests.support.pictures import photo_jpeg, photo_png
+from tests.support.files.pictures import photo_jpeg, photo_png
 from tests.support.polling import wait_until
 from tests.support.repeats import repeats
-from tests.support.stack import Stack, free_port
+from tests.support.running.commands import Ended, run_command
+from tests.support.running.held_push import GO, LAST, held_push
+from tests.support.running.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.commands import run_command
-from tests.support.stack import free_port
+from tests.support.running.commands import run_command
+from tests.support.running.stack import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from tests.support.stack import free_port
+from tests.support.running.stack import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -9,10 +9,10 @@ import httpx
 import pytest
 from PIL import Image
 
-from tests.support.commands import run_command
-from tests.support.forked import ForkedProcess
 from tests.support.polling import wait_until
-from tests.support.stack import free_port
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess
+from tests.support.running.stack import free_port
 
 pytestmark = pytest.mark.slow
 

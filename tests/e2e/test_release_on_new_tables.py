@@ -10,15 +10,15 @@ import pytest
 
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.accounts.ticket import INCOMING
-from tests.support.data_folders import files_in, query
-from tests.support.databases import execute, transaction
-from tests.support.direct_uploads import UPLOADS, announcement
+from tests.support.api.direct_uploads import UPLOADS, announcement
 from tests.support.polling import wait_until
 from tests.support.released import LAST_RELEASE_OF_1
 from tests.support.released.archives import restored, unpack
 from tests.support.released.beside import PHOTO, program_of
 from tests.support.released.record import RECORDS, object_store
-from tests.support.stack import OneServer, Process, Stack
+from tests.support.rows.data_folders import files_in, query
+from tests.support.running.stack import OneServer, Process, Stack
+from tests.support.servers.databases import execute, transaction
 
 pytestmark = pytest.mark.slow
 

@@ -14,12 +14,12 @@ from contextlib import ExitStack, closing
 import pytest
 from PIL import Image
 
-from tests.support.commands import run_command
-from tests.support.databases import execute
-from tests.support.forked import ForkedStack
 from tests.support.polling import wait_until
 from tests.support.released.archives import restored, unpack
 from tests.support.released.record import ENVIRONMENT, PHOTO, RECORDS, library_of, response_of
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedStack
+from tests.support.servers.databases import execute
 
 # These releases stored a source's pictures with the quality 85, which was their default.
 WITH_QUALITY_85 = {"501dec95", "6786d11c"}

@@ -14,12 +14,12 @@ from uuid import uuid4
 import pytest
 
 from tests.e2e.conftest import migrate, own_services
-from tests.support.databases import execute
-from tests.support.forked import ForkedProcess, ForkedStack
 from tests.support.polling import wait_until
 from tests.support.released import LAST_RELEASE
 from tests.support.released.beside import PHOTO, program_of, width_of, within_major_version
-from tests.support.stack import Stack
+from tests.support.running.forked import ForkedProcess, ForkedStack
+from tests.support.running.stack import Stack
+from tests.support.servers.databases import execute
 
 pytestmark = [pytest.mark.slow, within_major_version]
 

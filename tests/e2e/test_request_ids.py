@@ -11,10 +11,10 @@ import pytest
 from common.adapters.rabbitmq.queue import RabbitMqQueue
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack, free_port
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 

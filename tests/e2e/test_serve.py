@@ -13,9 +13,9 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.support.forked import ForkedServer
-from tests.support.sockets import free_port
-from tests.support.stack import OneServer
+from tests.support.running.forked import ForkedServer
+from tests.support.running.stack import OneServer
+from tests.support.servers.sockets import free_port
 
 SAMPLES = Path(__file__).parents[2] / "samples"
 

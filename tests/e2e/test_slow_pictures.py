@@ -4,9 +4,9 @@ import pytest
 
 from common.domain.processings.cost import step_milliseconds
 from common.domain.steps import Blur
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 pytestmark = pytest.mark.slow
 

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.commands import run_command
-from tests.support.credited_files import NAME, exif, saved
-from tests.support.forked import ForkedServer
+from tests.support.files.credited_files import NAME, exif, saved
 from tests.support.polling import wait_until
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedServer
 
 pytestmark = pytest.mark.slow
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.pictures import photo_jpeg
-from tests.support.programs import from_conda_forge
+from tests.support.files.pictures import photo_jpeg
 from tests.support.repeats import repeats
+from tests.support.servers.programs import from_conda_forge
 
 SOURCES = Path(__file__).parents[1] / "support/uploaders"
 PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "25"), "go": ("go-nocgo", "1"), "node": ("nodejs", "26")}

@@ -11,14 +11,14 @@ import pytest
 
 from common.adapters.sql.schema.migrate import upgrade
 from tests.e2e.conftest import migrate, own_services
-from tests.support.commands import run_command
-from tests.support.databases import execute, postgres_database
-from tests.support.forked import ForkedProcess, ForkedServer, ForkedStack
 from tests.support.polling import wait_until
 from tests.support.released.archives import restored, unpack
 from tests.support.released.record import ENVIRONMENT, PHOTO, RECORDS, object_store
 from tests.support.repeats import repeats
-from tests.support.sockets import free_port
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedProcess, ForkedServer, ForkedStack
+from tests.support.servers.databases import execute, postgres_database
+from tests.support.servers.sockets import free_port
 
 BEFORE_MARKERS = RECORDS / "8840eb10"
 

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from common.domain.ids import uuid7
-from tests.support.commands import run_command
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
-from tests.support.stack import Stack, free_port
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 

@@ -11,13 +11,13 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from cli.moving.importing.manifest import MANIFEST
+from cli.moving.importing.exports.manifest import MANIFEST
 from cli.pictures import takedown as command
 from cli.pictures import visitor
 from image_processor_client import Client, Password
 from tests.e2e.conftest import standalone_with
-from tests.support.commands import run_command
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.commands import run_command
 
 pytestmark = pytest.mark.slow
 

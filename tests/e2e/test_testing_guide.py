@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.node import node_path, npm_install
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.node import node_path, npm_install
 
 pytestmark = pytest.mark.slow
 

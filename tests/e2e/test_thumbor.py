@@ -26,12 +26,12 @@ from common.dialects import Facts, Original, thumbor
 from common.errors import UnsupportedOptions
 from common.formats import Format
 from common.runtime.connections import DIRECT
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo
+from tests.support.by_path.thumbor import PICTURES, ours, random_options
+from tests.support.files.pictures import photo
 from tests.support.polling import wait_until
-from tests.support.programs import missing
-from tests.support.stack import Process, free_port
-from tests.support.thumbor import PICTURES, ours, random_options
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Process, free_port
+from tests.support.servers.programs import missing
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("thumbor")]
 

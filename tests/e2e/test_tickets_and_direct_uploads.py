@@ -3,8 +3,8 @@
 from uuid import uuid4
 
 from tests.e2e.conftest import also_through_nginx
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.pictures import coloured_pdf, photo_jpeg
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.files.pictures import coloured_pdf, photo_jpeg
 
 
 @also_through_nginx

@@ -8,12 +8,12 @@ import pytest
 
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import Stack, free_port
+from tests.support.servers.trace_collector import Collector
 from tests.support.spans import Tree, tree
-from tests.support.stack import Stack, free_port
-from tests.support.trace_collector import Collector
 
 pytestmark = pytest.mark.slow
 

@@ -7,11 +7,11 @@ import pytest
 
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
-from tests.support.forked import ForkedStack
-from tests.support.later_version import LATER_PROGRAM
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
+from tests.support.running.forked import ForkedStack
+from tests.support.running.later_version import LATER_PROGRAM
+from tests.support.running.stack import Stack
 
 pytestmark = pytest.mark.slow
 

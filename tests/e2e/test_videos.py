@@ -8,10 +8,10 @@ import pytest
 from PIL import Image
 
 from tests.e2e.conftest import own_services
-from tests.support.forked import ForkedServer, ForkedStack
-from tests.support.raw_files import dng
+from tests.support.files.raw_files import dng
+from tests.support.files.video_files import number_in, numbered_frame, video
 from tests.support.repeats import repeats
-from tests.support.video_files import number_in, numbered_frame, video
+from tests.support.running.forked import ForkedServer, ForkedStack
 
 pytest.importorskip("av", reason="videos are an extra")
 pytest.importorskip("rawpy", reason="raw files are an extra")

@@ -4,8 +4,8 @@ import io
 
 from PIL import Image
 
-from tests.support.pictures import MARK, photo_jpeg
-from tests.support.rendering import RED, is_near
+from tests.support.files.pictures import MARK, photo_jpeg
+from tests.support.imaging.rendering import RED, is_near
 
 
 def test_marked_pictures_and_their_links_outlive_the_mark(stack):

@@ -1,9 +1,9 @@
 """The running service tells a receiver that an upload is done."""
 
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.receivers import receiving
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
+from tests.support.servers.receivers import receiving
 
 
 def test_a_receiver_is_told_what_becomes_of_an_image(stack: Stack) -> None:

@@ -8,11 +8,11 @@ from urllib.parse import urlsplit
 import httpx
 import pytest
 
-from tests.support.forked import ForkedServer
+from tests.support.deployment.nginx import nginx_before
+from tests.support.files.pictures import photo_jpeg
 from tests.support.leaks.service import source_settings
-from tests.support.nginx import nginx_before
-from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.running.forked import ForkedServer
 
 pytestmark = pytest.mark.slow
 

@@ -24,9 +24,9 @@ from common.errors import PictureRefused, RenderInterrupted, TooLarge, Unsupport
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from tests.fuzz.seeding import KEPT, SEED
-from tests.support.mutations import mutated
+from tests.support.files.mutations import mutated
+from tests.support.files.seeds import seeds
 from tests.support.repeats import repeats
-from tests.support.seeds import seeds
 from worker.pool.renderer import RenderPool
 
 FILES = int(os.environ.get("FUZZ_FILES", "3000"))

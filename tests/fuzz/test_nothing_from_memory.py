@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 
 from tests.fuzz.seeding import KEPT, SEED
-from tests.support.mutations import mutated
-from tests.support.pictures import photo, png
-from tests.support.seeds import hostile, seeds
+from tests.support.files.mutations import mutated
+from tests.support.files.pictures import photo, png
+from tests.support.files.seeds import hostile, seeds
 
 FILES = int(os.environ.get("FUZZ_FILES", "1000"))
 FILLS = (0x11, 0xEE)
@@ -28,7 +28,7 @@ ROOT = Path(__file__).parents[2]
 def _rendered(folder: Path, fill: int) -> subprocess.Popen[str]:
     environment = os.environ | {"MALLOC_PERTURB_": str(fill), "PYTHONMALLOC": "malloc"}
     return subprocess.Popen(
-        [sys.executable, "-m", "tests.support.outcomes", folder],
+        [sys.executable, "-m", "tests.support.imaging.outcomes", folder],
         cwd=ROOT,
         env=environment,
         stdout=subprocess.PIPE,

@@ -8,8 +8,8 @@ import pytest
 
 from common.config.settings import Settings
 from tests.conftest import require_url
-from tests.support.databases import migrated_template, postgres_database, sqlite_database
-from tests.support.old_databases import upgrade_to
+from tests.support.servers.databases import migrated_template, postgres_database, sqlite_database
+from tests.support.servers.old_databases import upgrade_to
 
 
 @pytest.fixture(scope="session")

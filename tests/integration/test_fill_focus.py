@@ -9,11 +9,11 @@ from PIL import Image
 
 from common.domain.delivery.link import link_path
 from tests.browser.detail_view import halves
-from tests.support.commands import run_command
-from tests.support.forked import ForkedStack
-from tests.support.links import KEY
+from tests.support.api.links import KEY
+from tests.support.by_path.sources import signed
 from tests.support.polling import wait_until
-from tests.support.sources import signed
+from tests.support.running.commands import run_command
+from tests.support.running.forked import ForkedStack
 
 SQUARE = "resize:50x50:fill:focus|format:png"
 AT_RIGHT = "resize:50x50:fill:0.9x0.5|format:png"

@@ -16,8 +16,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.crds import custom_resources
-from tests.support.manifests import OVERLAYS, Document, name_of, of_kind, rendered
+from tests.support.deployment.crds import custom_resources
+from tests.support.deployment.manifests import OVERLAYS, Document, name_of, of_kind, rendered
 from tests.support.polling import wait_until
 
 LOOPBACK = ("127.0.0.1", "::1", "localhost")

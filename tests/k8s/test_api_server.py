@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.k8s.conftest import ApiServer
-from tests.support.manifests import (
+from tests.support.deployment.manifests import (
     ALL,
     CHOICES,
     K8S,

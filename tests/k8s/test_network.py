@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support.manifests import ALL, Pods, chosen, of_kind, pods_named, pods_of, rendered, selects, shown
+from tests.support.deployment.manifests import ALL, Pods, chosen, of_kind, pods_named, pods_of, rendered, selects, shown
 
 PROGRAMS = ("gateway", "worker")
 SERVICES = {("postgres", 5432), ("redis", 6379), ("rabbitmq", 5672)}

@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 import pytest
 
-from tests.support.manifests import name_of, of_kind, rendered
-from tests.support.pictures import photo_jpeg
+from tests.support.deployment.manifests import name_of, of_kind, rendered
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = [

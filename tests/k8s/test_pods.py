@@ -10,8 +10,8 @@ import pytest
 from common.config.settings import Settings
 from gateway.app import create_app
 from gateway.http.metrics_port import DEFAULT_METRICS_PORT
-from tests.support.gateway import World
-from tests.support.manifests import (
+from tests.support.api.gateway import World
+from tests.support.deployment.manifests import (
     ALL,
     OURS,
     ROOT,

@@ -12,7 +12,7 @@ from common.adapters.redis_streams.streams import key_of
 from common.config.settings import Settings
 from common.domain.images.image import Priority
 from common.observability.telemetry import BACKLOG, WORKERS_WANTED
-from tests.support.manifests import (
+from tests.support.deployment.manifests import (
     ALL,
     CHOICES,
     K8S,
@@ -26,7 +26,7 @@ from tests.support.manifests import (
     shown,
     variables_of,
 )
-from tests.support.observability import run_promtool
+from tests.support.deployment.observability import run_promtool
 
 PROMETHEUS_ADAPTER = K8S / "components" / "backlog-hpa" / "prometheus-adapter-values.yaml"
 

@@ -12,8 +12,8 @@ import kubernetes_validate  # type: ignore[import-untyped]  # it publishes no ty
 import pytest
 import yaml
 
-from tests.support.crds import CustomResources, custom_resources
-from tests.support.manifests import ALL, K8S, RENDER, ROOT, name_of, rendered
+from tests.support.deployment.crds import CustomResources, custom_resources
+from tests.support.deployment.manifests import ALL, K8S, RENDER, ROOT, name_of, rendered
 
 # The oldest that the manifests are meant for, and a recent one.
 VERSIONS = ("1.27", "1.34")

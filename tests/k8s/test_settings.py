@@ -13,8 +13,9 @@ from common.config.settings import SECRETS, Settings, load
 from gateway.images import variant_files
 from gateway.limits import MAX_FETCHES
 from gateway.responses.waiting import LONGEST_WAIT_SECONDS
-from tests.support.compose_secrets import SCRIPT
-from tests.support.manifests import (
+from tests.support.api.operations import OPEN, guarded
+from tests.support.deployment.compose_secrets import SCRIPT
+from tests.support.deployment.manifests import (
     ALL,
     OURS,
     ROOT,
@@ -29,7 +30,6 @@ from tests.support.manifests import (
     rendered,
     variables_of,
 )
-from tests.support.operations import OPEN, guarded
 
 # What the images of others document, of that what we use.
 KNOWN = {

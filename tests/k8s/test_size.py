@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.manifests import pods_of, rendered
+from tests.support.deployment.manifests import pods_of, rendered
 
 # Of two cores and 6 GiB, this leaves one of each to the cluster. The pods of kind's control plane request 950m.
 ROOM = {"cpu": 1000, "memory": 5 * 1024}

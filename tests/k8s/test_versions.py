@@ -5,7 +5,7 @@ import tomllib
 
 import pytest
 
-from tests.support.manifests import ALL, ROOT, composed, is_ours, name_of, named, of_kind, pods_of, rendered
+from tests.support.deployment.manifests import ALL, ROOT, composed, is_ours, name_of, named, of_kind, pods_of, rendered
 
 VERSION: str = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 COMPOSE_FILES = ("docker-compose.dev.yml", "docker-compose.prod.yml", "compose/kafka.yml")

@@ -10,7 +10,7 @@ import schemathesis
 from hypothesis import strategies as st
 from PIL import Image
 
-from tests.support.pictures import photo, stored
+from tests.support.files.pictures import photo, stored
 
 
 def _saved(picture: Image.Image, kind: str) -> bytes:

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.support.gateway import running
+from tests.support.api.gateway import running
 
 
 @pytest.fixture

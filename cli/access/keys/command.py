@@ -118,9 +118,9 @@ def _parse_lifetime(text: str) -> timedelta:
 
 def _prepare_folder(data: Path) -> None:
     """Creates or migrates the database, as the server would, so that a key can be made before the server starts."""
-    from cli.embedded.migrate_folder import migrate_folder
-    from cli.embedded.served_folder import DATABASE, create_private_files, make_private
-    from cli.embedded.settings import folder_settings, is_locked, locking_data_folder
+    from cli.one_process.migrate_folder import migrate_folder
+    from cli.one_process.served_folder import DATABASE, create_private_files, make_private
+    from cli.one_process.settings import folder_settings, is_locked, locking_data_folder
     from common.wiring import is_folder_outdated
 
     if is_locked(data):

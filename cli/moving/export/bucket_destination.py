@@ -5,7 +5,7 @@ import hashlib
 from dataclasses import dataclass
 from pathlib import Path
 
-from cli.moving.importing.bucket_source import S3Folder
+from cli.moving.importing.sources.bucket_source import S3Folder
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 

@@ -16,7 +16,7 @@ from pathlib import Path, PurePosixPath
 
 from cli.moving.export.destinations import SCRATCH
 from cli.moving.export.paths import collision_key, paths_for
-from cli.moving.importing.manifest import EARLIER, MANIFEST, PENDING, UNFINISHED, Line
+from cli.moving.importing.exports.manifest import EARLIER, MANIFEST, PENDING, UNFINISHED, Line
 from image_processor_client import Image
 
 _SCHEMA = """

@@ -19,8 +19,8 @@ from cli.moving.export.destinations import Destination, has_file, open_destinati
 from cli.moving.export.export_files import ExportRun
 from cli.moving.export.hidden_files import mark_hidden_files
 from cli.moving.export.unselected import check_same_service, examine_unselected, existing_image, is_replaced
-from cli.moving.importing.manifest import EARLIER, MANIFEST, PENDING, Line, read_manifest
-from cli.moving.importing.report import Tally, progress_bar
+from cli.moving.importing.exports.manifest import EARLIER, MANIFEST, PENDING, Line, read_manifest
+from cli.moving.importing.reporting.report import Tally, progress_bar
 from cli.running import finishes
 from common.config.settings import Settings
 from common.domain.images.label_checks import compared_tag

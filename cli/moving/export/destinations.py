@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from uuid import uuid4
 
 from cli.messages import WrongUsage
-from cli.moving.importing.manifest import Line, follows_link, sha256_of, stays_inside
+from cli.moving.importing.exports.manifest import Line, follows_link, sha256_of, stays_inside
 from cli.moving.refused_names import detecting_refused_name
 from common.runtime.disk import flush_to_disk
 
@@ -94,7 +94,7 @@ async def open_destination(location: str, addressing_style: str) -> AsyncIterato
         if location.lower().startswith("s3://"):
             # These import all ports, which an export to a folder doesn't need.
             from cli.moving.export.bucket_destination import BucketDestination
-            from cli.moving.importing.bucket_source import open_bucket
+            from cli.moving.importing.sources.bucket_source import open_bucket
 
             async with open_bucket(
                 location, exclude=(), max_bytes=0, opt_ins=frozenset(), addressing_style=addressing_style

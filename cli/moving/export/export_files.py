@@ -28,7 +28,7 @@ from cli.moving.export.destinations import Destination, has_file, skipping_bad_n
 from cli.moving.export.hidden_files import name_hidden_files
 from cli.moving.export.paths import fallback_paths_for, paths_for
 from cli.moving.importing.entry import BadFile
-from cli.moving.importing.manifest import (
+from cli.moving.importing.exports.manifest import (
     EARLIER,
     MANIFEST,
     NEVER_FINISHED,
@@ -38,7 +38,7 @@ from cli.moving.importing.manifest import (
     sha256_of,
     stays_inside,
 )
-from cli.moving.importing.report import Tally
+from cli.moving.importing.reporting.report import Tally
 from cli.moving.push.send_files import FATAL_STATUSES, UPLOADS_AT_ONCE
 from common.errors import Archived, Unavailable, Unreadable
 from image_processor_client import AsyncClient, Refused, Unreachable

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.destinations import Destination, skipping_bad_name
-from cli.moving.importing.manifest import Line, stays_inside
-from cli.moving.importing.report import Tally
+from cli.moving.importing.exports.manifest import Line, stays_inside
+from cli.moving.importing.reporting.report import Tally
 from image_processor_client import AsyncClient
 
 

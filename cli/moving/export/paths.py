@@ -9,7 +9,7 @@ import unicodedata
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
-from cli.moving.importing.manifest import Line, stays_inside
+from cli.moving.importing.exports.manifest import Line, stays_inside
 from common.formats import Format
 
 # Most file systems allow this much for one name.

@@ -7,7 +7,7 @@ from functools import partial
 
 from cli.messages import WrongUsage
 from cli.moving.export.catalog import Catalog
-from cli.moving.importing.manifest import MANIFEST, Line
+from cli.moving.importing.exports.manifest import MANIFEST, Line
 from common.runtime.overlap import results_ahead
 from image_processor_client import AsyncClient, Image, Refused
 

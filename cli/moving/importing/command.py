@@ -11,11 +11,11 @@ from cli.api.api_client import Login
 from cli.api.session import EXIT_STOPPED, check_steps, exit_if_incomplete, logged_in, own_account
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.moving.importing.entry import ImportSource
-from cli.moving.importing.fingerprints import Fingerprints
+from cli.moving.importing.exports.manifest import MANIFEST, NEVER_FINISHED, Exported
 from cli.moving.importing.importer import Importer
-from cli.moving.importing.manifest import MANIFEST, NEVER_FINISHED, Exported
 from cli.moving.importing.options import ImportOptions
-from cli.moving.importing.report import open_report
+from cli.moving.importing.reporting.report import open_report
+from cli.moving.importing.storing.fingerprints import Fingerprints
 from cli.running import finishes
 from common.config.settings import Settings
 from common.domain.delivery.link import asks_for_auto, parse_link_steps

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
-from cli.moving.importing.exported_hiding import ExportedHiding
+from cli.moving.importing.exports.exported_hiding import ExportedHiding
 from common.domain.images.window import ALWAYS, Window
 from common.formats import Format
 

@@ -10,20 +10,20 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from pathlib import Path
 
-from cli.moving.importing.choose_link import LinkChoice, NoLink
 from cli.moving.importing.entry import BadFile, Entry, ImportSource, NoPicture, Removed
-from cli.moving.importing.fingerprints import Fingerprints
-from cli.moving.importing.known_files import KnownFiles
-from cli.moving.importing.make_link import make_link
+from cli.moving.importing.exports.restore_hiding import restore_hiding
+from cli.moving.importing.exports.restore_labels import restore_labels
 from cli.moving.importing.options import ImportOptions
-from cli.moving.importing.report import FileOutcome, ImportReport
-from cli.moving.importing.restore_hiding import restore_hiding
-from cli.moving.importing.restore_labels import restore_labels
-from cli.moving.importing.store_file import FileStorer
-from cli.moving.importing.stored_images import Candidate, StoredImages
-from cli.moving.importing.trash import Trash
-from cli.moving.importing.upload_file import SuccessStatus, Uploader
-from cli.moving.importing.windows import window_warning
+from cli.moving.importing.reporting.choose_link import LinkChoice, NoLink
+from cli.moving.importing.reporting.make_link import make_link
+from cli.moving.importing.reporting.report import FileOutcome, ImportReport
+from cli.moving.importing.storing.fingerprints import Fingerprints
+from cli.moving.importing.storing.known_files import KnownFiles
+from cli.moving.importing.storing.store_file import FileStorer
+from cli.moving.importing.storing.stored_images import Candidate, StoredImages
+from cli.moving.importing.storing.trash import Trash
+from cli.moving.importing.storing.upload_file import SuccessStatus, Uploader
+from cli.moving.importing.storing.windows import window_warning
 from cli.moving.push.send_files import FATAL_STATUSES, UPLOADS_AT_ONCE, WAIT_SECONDS
 from common.errors import InvalidParameter
 from image_processor_client import AsyncClient, Image, LinkedImage, NotFinished, ProcessingFailed, Refused

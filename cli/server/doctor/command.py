@@ -15,8 +15,8 @@ from pathlib import Path
 
 import typer
 
-from cli.embedded.settings import service_using
 from cli.installation import default_server_folder
+from cli.one_process.settings import service_using
 from cli.server.doctor.certificates import tls_endpoints
 from cli.server.doctor.examine import examine
 from cli.server.doctor.examine_ageing import examine_ageing

@@ -2,7 +2,7 @@
 
 import stat
 
-from cli.embedded.served_folder import LINK_KEY
+from cli.one_process.served_folder import LINK_KEY
 from cli.server.doctor.finding import Finding, Grade
 from common.config.settings import Settings
 from common.ports import Ports

@@ -7,8 +7,8 @@ from importlib.util import find_spec
 from urllib.parse import urlsplit
 
 from cli.api.api_client import is_service
-from cli.embedded.server_settings import IN_CONTAINER
-from cli.embedded.settings import service_using
+from cli.one_process.server_settings import IN_CONTAINER
+from cli.one_process.settings import service_using
 from cli.server.doctor.finding import Finding, Grade
 from common.config.settings import Settings
 from common.domain.processings.cost import HAS_SIMD

@@ -6,7 +6,7 @@ simply lets the error of an unavailable service propagate: its caller, `examine`
 
 from datetime import UTC, datetime, timedelta
 
-from cli.embedded.check_objects import check_objects
+from cli.one_process.check_objects import check_objects
 from cli.server.doctor.advice import ADVICE, CONNECTIONS_ADVICE
 from cli.server.doctor.finding import Finding, Grade
 from cli.server.doctor.try_store import try_store

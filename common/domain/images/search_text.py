@@ -2,7 +2,7 @@
 
 It ignores case, accents, width and the kind of apostrophe.
 
-common/adapters/sql/images/search.py does the same in PostgreSQL's SQL, with the patterns from here.
+common/adapters/sql/images/listing/search.py does the same in PostgreSQL's SQL, with the patterns from here.
 """
 
 import re

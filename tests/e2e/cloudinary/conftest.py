@@ -14,8 +14,8 @@ import pytest
 from tests.support.cloudinary.clients import NodeSdk, PythonSdk, install, running_node
 from tests.support.cloudinary.loopback import allow_only_loopback
 from tests.support.cloudinary.servers import BLUE, RED, plain, started, variable
-from tests.support.forked import ForkedServer
 from tests.support.repeats import repeats
+from tests.support.running.forked import ForkedServer
 
 
 @pytest.fixture(autouse=True)

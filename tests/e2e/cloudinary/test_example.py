@@ -6,7 +6,7 @@ from tests.e2e.conftest import own_services
 from tests.support.cloudinary.example import app as app
 from tests.support.cloudinary.example import urls_on
 from tests.support.cloudinary.servers import BLUE, RED, get, plain, shown, started
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 # The first test that needs Node also waits for `npm install`.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]

@@ -12,7 +12,7 @@ import pytest
 from tests.support.cloudinary.clients import GUARD
 from tests.support.cloudinary.loopback import NotLoopback, allow_only_loopback
 from tests.support.cloudinary.servers import ACCOUNT
-from tests.support.node import run_in
+from tests.support.running.node import run_in
 
 pytestmark = pytest.mark.xdist_group("cloudinary")
 

@@ -6,7 +6,7 @@ import pytest
 from PIL import Image
 
 from tests.support.cloudinary.servers import get
-from tests.support.long_animations import recording
+from tests.support.files.long_animations import recording
 from tests.support.polling import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]

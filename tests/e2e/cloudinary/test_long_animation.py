@@ -5,7 +5,7 @@ import io
 import pytest
 
 from tests.support.cloudinary.servers import get
-from tests.support.long_animations import recording, size_and_duration
+from tests.support.files.long_animations import recording, size_and_duration
 from tests.support.polling import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from tests.support.node import npm_install, run_in
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.node import npm_install, run_in
 
 pytestmark = pytest.mark.timeout(1200)
 

@@ -13,7 +13,7 @@ from common.adapters.minio import MinioBlobStore
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from tests.support.polling import eventually
-from tests.support.sockets import Server, http_response
+from tests.support.servers.sockets import Server, http_response
 
 pytestmark = pytest.mark.slow
 

@@ -18,9 +18,9 @@ from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.report import ListedState
 from common.ports.catalog import ListFilter
 from common.ports.report_store import JobPosition
-from tests.support.databases import execute, opened, recorded
-from tests.support.plans import Call, explained
-from tests.support.replicas import own_server
+from tests.support.rows.plans import Call, explained
+from tests.support.servers.databases import execute, opened, recorded
+from tests.support.servers.replicas import own_server
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from common.adapters.minio import MinioBlobStore
 from gateway.tickets.routes.bucket_cors import apply_bucket_cors
-from tests.support.sockets import Server, http_response
+from tests.support.servers.sockets import Server, http_response
 
 SHOP = "https://shop.example"
 ALLOWING = f"<AllowedHeader>*</AllowedHeader><AllowedMethod>PUT</AllowedMethod><AllowedOrigin>{SHOP}</AllowedOrigin>"

@@ -14,9 +14,9 @@ from common.domain.images.rendition import AskedBy
 from common.domain.sources.variant import VariantId
 from common.ports.variant_store import VariantUse
 from tests.contract.keyed_images import copy_at
-from tests.support.builders import image, rendition_of
-from tests.support.databases import execute, opened, traced
-from tests.support.image_stores import RESULT
+from tests.support.rows.builders import image, rendition_of
+from tests.support.rows.image_stores import RESULT
+from tests.support.servers.databases import execute, opened, traced
 
 HOUR = timedelta(hours=1)
 # Records the setting with which each transaction that changed an image commits.

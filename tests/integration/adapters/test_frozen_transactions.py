@@ -11,9 +11,9 @@ from sqlalchemy import func, select
 
 from common.adapters.sql.connections.engine import connected, open_engine
 from common.errors import Unavailable
-from tests.support.databases import execute, opened, patient
-from tests.support.pgbouncer import through_pgbouncer
 from tests.support.polling import wait_until
+from tests.support.servers.databases import execute, opened, patient
+from tests.support.servers.pgbouncer import through_pgbouncer
 
 LOCK = "SELECT pg_advisory_xact_lock(1)"
 TIMEOUTS = select(

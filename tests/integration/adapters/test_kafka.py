@@ -14,10 +14,10 @@ from cryptography.hazmat.primitives import serialization
 from cli.server.doctor.advice import advice_on
 from common.adapters.kafka import consumer
 from common.errors import Unavailable, WrongConfiguration
-from tests.support.brokers import QUEUES, KafkaQueues, own_queues
 from tests.support.chaos.servers import free_set
-from tests.support.deliveries import consuming, job_of, send, take, until, until_depths
-from tests.support.sockets import free_port
+from tests.support.servers.brokers import QUEUES, KafkaQueues, own_queues
+from tests.support.servers.deliveries import consuming, job_of, send, take, until, until_depths
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -14,9 +14,9 @@ import pytest
 from common.ports.blob_store import Bucket
 from common.usecases.list_set_aside import list_set_aside
 from gateway.images.delete_image import delete_image
-from tests.support.databases import opened
-from tests.support.replicas import replicated_database
-from tests.support.world import ALICE, World
+from tests.support.servers.databases import opened
+from tests.support.servers.replicas import replicated_database
+from tests.support.worlds.world import ALICE, World
 from worker.upkeep.sweep import sweep
 
 pytestmark = pytest.mark.slow
@@ -44,7 +44,7 @@ async def test_lost_commits_cost_no_picture(servers, tmp_path):
         async def fail_over_and_claim_again():
             world.renderer.meanwhile = None
             old.complete, old.job = new.complete, new.job
-            with patch("tests.support.world.rendered", lambda _: b"by another encoder"):
+            with patch("tests.support.worlds.world.rendered", lambda _: b"by another encoder"):
                 await world.process(claimed, after)
 
         world.renderer.meanwhile = fail_over_and_claim_again

@@ -21,15 +21,15 @@ from common.adapters.sql.connections.postgres_connections import socket_of
 from common.config.settings import load
 from common.domain.images.image import IdempotencyKey
 from common.errors import Unavailable
-from tests.support.builders import image
 from tests.support.chaos.proxy import Proxy
-from tests.support.connection_flood import start_loopback
-from tests.support.databases import execute, opened, patient
-from tests.support.deliveries import until
+from tests.support.deployment.connection_flood import start_loopback
 from tests.support.polling import eventually
-from tests.support.programs import run_privileged
-from tests.support.replicas import own_server
-from tests.support.silent_addresses import drop_incoming_packets
+from tests.support.rows.builders import image
+from tests.support.servers.databases import execute, opened, patient
+from tests.support.servers.deliveries import until
+from tests.support.servers.programs import run_privileged
+from tests.support.servers.replicas import own_server
+from tests.support.servers.silent_addresses import drop_incoming_packets
 
 HOUR = timedelta(hours=1)
 SQL = "common.adapters.sql"

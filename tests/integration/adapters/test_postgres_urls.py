@@ -11,10 +11,10 @@ from common.adapters.sql.connections.postgres_connections import socket_of
 from common.adapters.sql.schema.migrate import upgrade
 from common.errors import Unavailable, WrongConfiguration
 from tests.contract.keyed_images import copy_at
-from tests.support.builders import image as new_image
-from tests.support.databases import opened, postgres_database
-from tests.support.pgbouncer import through_pgbouncer
-from tests.support.sockets import Server, silence
+from tests.support.rows.builders import image as new_image
+from tests.support.servers.databases import opened, postgres_database
+from tests.support.servers.pgbouncer import through_pgbouncer
+from tests.support.servers.sockets import Server, silence
 
 SESSION = "SELECT current_setting('enable_seqscan'), count(*) > 0 FROM pg_prepared_statements"
 

@@ -21,9 +21,9 @@ import asyncpg
 import pytest
 from sqlalchemy import select
 
-from common.adapters.sql.images.folders import FEW_KEYS, NEXT_IMAGES
-from common.adapters.sql.images.image_keys import finish_replacements
-from common.adapters.sql.images.search_index import COMMON_HITS
+from common.adapters.sql.images.keys.image_keys import finish_replacements
+from common.adapters.sql.images.listing.folders import FEW_KEYS, NEXT_IMAGES
+from common.adapters.sql.images.listing.search_index import COMMON_HITS
 from common.adapters.sql.jobs.claim import trading_turns
 from common.adapters.sql.jobs.scheduler import OF_LANE, ONE, lane_name, new_turn
 from common.domain.events.webhook import Webhook
@@ -42,13 +42,13 @@ from common.ports.event_log import BEGINNING
 from common.ports.job_store import MAX_BATCH, NEXT_TURNS
 from common.ports.report_store import JobPosition
 from common.ports.variant_store import VariantUse
-from tests.support.builders import cause, image, job, rendition_of, several
-from tests.support.databases import OTHERS as SESSIONS
-from tests.support.databases import execute, opened, poll, postgres_database, recorded
-from tests.support.plans import Call, explained
-from tests.support.replicas import own_server
-from tests.support.stored_rows import END_JOB
-from tests.support.stores import SqlStores
+from tests.support.rows.builders import cause, image, job, rendition_of, several
+from tests.support.rows.plans import Call, explained
+from tests.support.rows.stored_rows import END_JOB
+from tests.support.rows.stores import SqlStores
+from tests.support.servers.databases import OTHERS as SESSIONS
+from tests.support.servers.databases import execute, opened, poll, postgres_database, recorded
+from tests.support.servers.replicas import own_server
 
 pytestmark = pytest.mark.slow
 
@@ -459,8 +459,8 @@ async def test_rare_images_are_listed_without_reading_those_with_renditions(empt
 
 
 async def test_a_backlog_is_listed_without_reading_the_completed_images(empty: str, monkeypatch) -> None:
-    monkeypatch.setattr("common.adapters.sql.images.rare_images.MAX_RARE_ROWS", 50)
-    monkeypatch.setattr("common.adapters.sql.images.catalog.NEXT_IMAGES", 50)
+    monkeypatch.setattr("common.adapters.sql.images.listing.rare_images.MAX_RARE_ROWS", 50)
+    monkeypatch.setattr("common.adapters.sql.images.listing.catalog.NEXT_IMAGES", 50)
     rows = _MANY_ROWS.replace("100000", "6000").replace("n % 1000 = 7", "n > 4000")
     await execute(empty, rows.replace("'queued' AS state", "'new' AS state"))
     await execute(empty, "ANALYZE images, renditions")
@@ -1059,7 +1059,7 @@ async def _steps(store: SqlStores, statement: str, parameters: tuple[Any, ...]) 
 
 async def test_sqlite_looks_for_a_rare_status_in_its_index(sqlite_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # As if there were too many to name them.
-    monkeypatch.setattr("common.adapters.sql.images.rare_images.MAX_RARE_ROWS", -1)
+    monkeypatch.setattr("common.adapters.sql.images.listing.rare_images.MAX_RARE_ROWS", -1)
     async with opened(sqlite_url, 1) as store:
         ran = recorded(store)
         await store.page(ListFilter(status=ImageStatus.FAILED), before=uuid7(), limit=21)

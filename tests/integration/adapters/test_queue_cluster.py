@@ -18,10 +18,10 @@ from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable
 from tests.conftest import require_url
-from tests.support.broker import open_broker
 from tests.support.polling import eventually
-from tests.support.silent_addresses import give_addresses, silent_address
-from tests.support.sockets import Server, free_port, proxy_to
+from tests.support.servers.broker import open_broker
+from tests.support.servers.silent_addresses import give_addresses, silent_address
+from tests.support.servers.sockets import Server, free_port, proxy_to
 
 pytestmark = pytest.mark.slow
 

@@ -24,10 +24,10 @@ from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage, decode
 from common.errors import Full, Unavailable
 from common.ports.broker import Delivery
-from tests.support.broker import Broker, open_broker
-from tests.support.builders import failed_image
 from tests.support.polling import eventually
-from tests.support.sockets import Server, free_port, silence
+from tests.support.rows.builders import failed_image
+from tests.support.servers.broker import Broker, open_broker
+from tests.support.servers.sockets import Server, free_port, silence
 
 pytestmark = pytest.mark.slow
 

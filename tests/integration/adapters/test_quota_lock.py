@@ -17,12 +17,12 @@ from common.domain.accounts.erasure import WRITER, Writer
 from common.domain.images.image import IdempotencyKey, Image
 from common.domain.images.key_state import Holds
 from common.errors import AccountErasing, QuotaExceeded
-from tests.support.builders import image, rendition_of, several
-from tests.support.databases import OTHERS, execute, opened, poll, transaction
-from tests.support.image_stores import HOUR
-from tests.support.pgbouncer import through_pgbouncer
-from tests.support.sockets import Server, proxy_to
-from tests.support.stored_rows import DELETE_ALL_IMAGES
+from tests.support.rows.builders import image, rendition_of, several
+from tests.support.rows.image_stores import HOUR
+from tests.support.rows.stored_rows import DELETE_ALL_IMAGES
+from tests.support.servers.databases import OTHERS, execute, opened, poll, transaction
+from tests.support.servers.pgbouncer import through_pgbouncer
+from tests.support.servers.sockets import Server, proxy_to
 
 pytestmark = pytest.mark.slow
 
@@ -76,7 +76,7 @@ async def slow_upload(store, kind):
 async def test_only_the_commit_is_sent_under_the_lock(url, kind, monkeypatch):
     monkeypatch.setattr("common.adapters.sql.connections.postgres_executor.PING_AFTER_SECONDS", 3600)
     monkeypatch.setattr("common.adapters.sql.connections.postgres_pool.SWEEP_SECONDS", 3600)
-    monkeypatch.setattr("common.adapters.sql.images.upload_quota.SHORT_WAIT", HOUR)
+    monkeypatch.setattr("common.adapters.sql.images.adding.upload_quota.SHORT_WAIT", HOUR)
     server = urlsplit(url)
     was_locked = []
 
@@ -126,7 +126,7 @@ async def test_an_upload_counts_what_was_committed_while_it_waited(url, kind, le
 
 @pytest.mark.parametrize("kind", ["plain", "idempotency key"])
 async def test_an_upload_that_waited_long_notices_an_erasure(url, kind, monkeypatch):
-    monkeypatch.setattr("common.adapters.sql.images.upload_quota.SHORT_WAIT", timedelta(seconds=0.3))
+    monkeypatch.setattr("common.adapters.sql.images.adding.upload_quota.SHORT_WAIT", timedelta(seconds=0.3))
     async with opened(url, 2, 60) as store, transaction(url) as other:
         await other.execute(LOCK)
         adding = asyncio.create_task(slow_upload(store, kind))

@@ -13,7 +13,7 @@ from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable, WrongConfiguration
 from tests.conftest import require_url
-from tests.support.broker import Broker, open_broker
+from tests.support.servers.broker import Broker, open_broker
 
 QUEUES = ("images.high", "images.normal", "images.low")
 

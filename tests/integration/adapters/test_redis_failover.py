@@ -12,11 +12,11 @@ import pytest
 from common.adapters.redis import RedisClient, RedisStatusCache, RedisStatusNotifier
 from common.adapters.redis.rate_limiter import RedisRateLimiter
 from common.errors import Unavailable
-from tests.support.brokers import RedisQueues, running_valkey
-from tests.support.deliveries import consuming, until, until_one_gets_through
 from tests.support.polling import eventually
-from tests.support.redis_servers import proxy_to_redis
-from tests.support.sockets import Server
+from tests.support.servers.brokers import RedisQueues, running_valkey
+from tests.support.servers.deliveries import consuming, until, until_one_gets_through
+from tests.support.servers.redis_servers import proxy_to_redis
+from tests.support.servers.sockets import Server
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from redis import Redis
 
 from common.adapters.redis import RedisClient, RedisSelectionStore
 from common.errors import Unavailable
-from tests.support.brokers import running_valkey
+from tests.support.servers.brokers import running_valkey
 
 pytestmark = pytest.mark.slow
 

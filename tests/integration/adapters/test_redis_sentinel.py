@@ -22,13 +22,13 @@ from common.config.settings import load
 from common.errors import Unavailable
 from common.runtime.logins import FileSecret
 from common.wiring import open_broker, open_ports
-from tests.support.deliveries import consuming, until, until_one_gets_through
 from tests.support.polling import eventually, wait_until
-from tests.support.programs import from_conda_forge
-from tests.support.service_accounts import PASSWORD as ACCOUNT_PASSWORD
-from tests.support.service_accounts import text_of
-from tests.support.silent_addresses import give_addresses, silent_address
-from tests.support.sockets import free_port
+from tests.support.servers.deliveries import consuming, until, until_one_gets_through
+from tests.support.servers.programs import from_conda_forge
+from tests.support.servers.service_accounts import PASSWORD as ACCOUNT_PASSWORD
+from tests.support.servers.service_accounts import text_of
+from tests.support.servers.silent_addresses import give_addresses, silent_address
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 PASSWORD = "only+for-sentinels"

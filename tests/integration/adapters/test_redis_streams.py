@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from common.errors import Full
-from tests.support.brokers import RedisQueues, running_valkey
-from tests.support.deliveries import consuming, job_of, send, take, until, until_depths, until_one_gets_through
+from tests.support.servers.brokers import RedisQueues, running_valkey
+from tests.support.servers.deliveries import consuming, job_of, send, take, until, until_depths, until_one_gets_through
 
 pytestmark = pytest.mark.slow
 

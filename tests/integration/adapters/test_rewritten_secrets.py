@@ -20,7 +20,13 @@ from common.ports.blob_store import Bucket
 from common.wiring import database_url, open_blobs, open_broker
 from tests.conftest import require_services
 from tests.support.polling import eventually
-from tests.support.service_accounts import PASSWORD, make_minio_user, make_rabbitmq_user, make_redis_user, make_roles
+from tests.support.servers.service_accounts import (
+    PASSWORD,
+    make_minio_user,
+    make_rabbitmq_user,
+    make_redis_user,
+    make_roles,
+)
 
 pytestmark = pytest.mark.slow
 

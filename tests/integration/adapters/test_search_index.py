@@ -15,14 +15,14 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.connections.sqlite_files import rewrite
-from common.adapters.sql.images import search_index
+from common.adapters.sql.images.listing import search_index
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TEXTS
 from common.adapters.sql.schema.migrate import upgrade
 from common.ports.catalog import ListFilter
-from tests.support.builders import image
-from tests.support.databases import execute, opened, recorded
-from tests.support.earlier_rows import insert_row, old_row, on
-from tests.support.old_databases import upgrade_to
+from tests.support.rows.builders import image
+from tests.support.rows.earlier_rows import insert_row, old_row, on
+from tests.support.servers.databases import execute, opened, recorded
+from tests.support.servers.old_databases import upgrade_to
 
 HOUR = timedelta(hours=1)
 PIECES = [

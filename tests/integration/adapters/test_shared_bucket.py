@@ -19,8 +19,8 @@ from common.ports.blob_store import Bucket
 from common.usecases.list_set_aside import list_set_aside
 from common.usecases.mark_store import Ownership, claim_store, mark_store
 from common.wiring import open_blobs
-from tests.support.stored_rows import take_out
-from tests.support.world import World
+from tests.support.rows.stored_rows import take_out
+from tests.support.worlds.world import World
 from worker.upkeep.sweep import sweep
 
 GUIDE = Path(__file__).parents[3] / "docs" / "guides" / "s3.md"

@@ -19,12 +19,12 @@ from common.errors import Unavailable
 from common.observability import probes
 from common.ports.blob_store import Bucket
 from tests.contract.scripted_s3 import store_at
-from tests.support.databases import execute, opened
-from tests.support.gateway import running
-from tests.support.key_sets import OLD
-from tests.support.replicas import replicated_database
-from tests.support.silent_addresses import give_addresses, silent_address
-from tests.support.sockets import Server, proxy_to
+from tests.support.access.key_sets import OLD
+from tests.support.api.gateway import running
+from tests.support.servers.databases import execute, opened
+from tests.support.servers.replicas import replicated_database
+from tests.support.servers.silent_addresses import give_addresses, silent_address
+from tests.support.servers.sockets import Server, proxy_to
 
 pytestmark = pytest.mark.slow
 NAME = "localhost"

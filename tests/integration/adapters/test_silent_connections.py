@@ -20,10 +20,10 @@ from common.domain.images.image import Priority
 from common.domain.jobs.message import decode
 from common.errors import Unavailable
 from common.usecases import publish_job
-from tests.support.brokers import BROKERS, own_queues
-from tests.support.caches import until_heard
 from tests.support.chaos.proxy import Proxy
 from tests.support.polling import eventually
+from tests.support.rows.caches import until_heard
+from tests.support.servers.brokers import BROKERS, own_queues
 
 
 @pytest.fixture

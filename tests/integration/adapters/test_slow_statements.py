@@ -15,10 +15,10 @@ from structlog.testing import capture_logs
 
 from common.errors import Unavailable
 from tests.support.chaos.proxy import Proxy
-from tests.support.databases import opened, poll, transaction
-from tests.support.deliveries import until
-from tests.support.pgbouncer import through_pgbouncer
-from tests.support.replicas import USER, replicated_database
+from tests.support.servers.databases import opened, poll, transaction
+from tests.support.servers.deliveries import until
+from tests.support.servers.pgbouncer import through_pgbouncer
+from tests.support.servers.replicas import USER, replicated_database
 
 PATIENCE = 2
 SILENT = "one was silent for 2.0 s"

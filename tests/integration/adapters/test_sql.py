@@ -32,11 +32,11 @@ from common.domain.jobs.job import Job, jobs_of
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.catalog import ListFilter
 from gateway.images.list_images import list_images
-from tests.support.builders import image, image_of, several, with_rendition
-from tests.support.databases import OTHERS, execute, opened, patient, poll, postgres_database, transaction
-from tests.support.deliveries import until
-from tests.support.sockets import Server, free_port, silence
-from tests.support.stored_rows import END_JOB, LOCK_JOB
+from tests.support.rows.builders import image, image_of, several, with_rendition
+from tests.support.rows.stored_rows import END_JOB, LOCK_JOB
+from tests.support.servers.databases import OTHERS, execute, opened, patient, poll, postgres_database, transaction
+from tests.support.servers.deliveries import until
+from tests.support.servers.sockets import Server, free_port, silence
 
 HOUR = timedelta(hours=1)
 COMPLETE = f"""
@@ -440,7 +440,7 @@ async def test_an_image_that_is_deleted_while_it_is_listed_is_left_out_and_the_l
             await connection.execute(update(IMAGES).where(IMAGES.c.id == newer.id).values(deleted=True))
             return await whole(connection, uploads)
 
-        monkeypatch.setattr("common.adapters.sql.images.catalog.whole_images", after_the_deletion)
+        monkeypatch.setattr("common.adapters.sql.images.listing.catalog.whole_images", after_the_deletion)
         listing = partial(list_images, Mock(**store.ports), Principal(subject=older.owner), ListFilter(), limit=1)
 
         first = await listing(after=None)

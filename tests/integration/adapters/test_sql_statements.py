@@ -20,10 +20,10 @@ from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
-from tests.support.builders import cause, image
-from tests.support.databases import opened, traced
-from tests.support.sockets import Server, proxy_to
-from tests.support.stores import SqlStores
+from tests.support.rows.builders import cause, image
+from tests.support.rows.stores import SqlStores
+from tests.support.servers.databases import opened, traced
+from tests.support.servers.sockets import Server, proxy_to
 
 HOUR = timedelta(hours=1)
 

@@ -15,13 +15,13 @@ import asyncpg
 import pytest
 from sqlalchemy import event, exc
 
-from common.adapters.sql.images.new_images import ImageInserter
-from common.adapters.sql.images.owner_limits import ROWS_PER_COMMIT
+from common.adapters.sql.images.adding.new_images import ImageInserter
+from common.adapters.sql.images.adding.owner_limits import ROWS_PER_COMMIT
 from common.domain.images.image import IdempotencyKey
 from common.errors import IdempotencyMismatch, QuotaExceeded, Unavailable
-from tests.support.builders import image
-from tests.support.databases import OTHERS, execute, opened, patient, poll, transaction
-from tests.support.stores import SqlStores
+from tests.support.rows.builders import image
+from tests.support.rows.stores import SqlStores
+from tests.support.servers.databases import OTHERS, execute, opened, patient, poll, transaction
 
 HOUR = timedelta(hours=1)
 KEY = IdempotencyKey(text="a key", fingerprint="1" * 64)

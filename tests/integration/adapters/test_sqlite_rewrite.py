@@ -8,8 +8,8 @@ import pytest
 from sqlalchemy import event, text
 
 from common.adapters.sql.connections import sqlite_files
-from tests.support.builders import image
-from tests.support.databases import opened, sqlite_database
+from tests.support.rows.builders import image
+from tests.support.servers.databases import opened, sqlite_database
 
 HOUR = timedelta(hours=1)
 # Its triggers reach the search index, as those of an upload do.

@@ -12,8 +12,8 @@ from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_deletion
 from common.usecases.free_results import delete_retired
 from tests.contract.scripted_s3 import s3_error, store_at
-from tests.support.remakes import library
-from tests.support.sockets import ScriptedHttp, Server
+from tests.support.servers.sockets import ScriptedHttp, Server
+from tests.support.worlds.remakes import library
 
 
 @pytest.fixture(params=["folder", "s3"])

@@ -23,11 +23,11 @@ from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.app import create_app
 from gateway.uploads.restore_original import restore_original
-from tests.support import gateway
-from tests.support.databases import execute, opened, poll
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.replicas import replicated_database
-from tests.support.store_image import file_of
+from tests.support.api import gateway
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.rows.store_image import file_of
+from tests.support.servers.databases import execute, opened, poll
+from tests.support.servers.replicas import replicated_database
 from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.sweep import sweep
 

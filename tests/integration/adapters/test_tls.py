@@ -24,12 +24,12 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
-from tests.support.sockets import Server, proxy_to
-from tests.support.stack import PROGRAM
-from tests.support.stores import SqlStores
-from tests.support.tls_servers import TlsServers, running_tls_servers
+from tests.support.files.pictures import photo_jpeg
+from tests.support.rows.stores import SqlStores
+from tests.support.running.forked import ForkedStack
+from tests.support.running.stack import PROGRAM
+from tests.support.servers.sockets import Server, proxy_to
+from tests.support.servers.tls_servers import TlsServers, running_tls_servers
 
 pytestmark = pytest.mark.slow
 

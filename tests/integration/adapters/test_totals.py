@@ -16,10 +16,10 @@ from common.domain.ids import uuid7
 from common.domain.images.image import Usage
 from common.domain.jobs.job import jobs_of
 from migrations import online
-from tests.support.builders import image
-from tests.support.databases import execute, opened, transaction
-from tests.support.earlier_rows import COMPLETED, insert_row, old_row, on
-from tests.support.old_databases import add_images
+from tests.support.rows.builders import image
+from tests.support.rows.earlier_rows import COMPLETED, insert_row, old_row, on
+from tests.support.servers.databases import execute, opened, transaction
+from tests.support.servers.old_databases import add_images
 
 OWNERS = ["alice", "owner-1"]
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

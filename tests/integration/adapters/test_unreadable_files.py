@@ -21,11 +21,11 @@ from common.ports.blob_store import Bucket
 from common.usecases.read_object import read_object
 from gateway.images.remake_rendition import repair_result
 from tests.contract.scripted_s3 import store_at
-from tests.support.garage import ACCESS_KEY, SECRET_KEY, running_garage
-from tests.support.links import signed
+from tests.support.api.links import signed
+from tests.support.api.remaking_gateway import served_library, with_worker
 from tests.support.polling import wait_until
-from tests.support.remaking_gateway import served_library, with_worker
-from tests.support.rotting import rotting_minio
+from tests.support.servers.garage import ACCESS_KEY, SECRET_KEY, running_garage
+from tests.support.servers.rotting import rotting_minio
 
 pytestmark = pytest.mark.slow
 LARGE = b"x" * (3 << 19)

@@ -15,8 +15,8 @@ from pamqp import encode
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage, decode
-from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually
+from tests.support.servers.broker import Broker, open_broker
 
 NO_TEXT = b"\x02\xff\xfe"
 # Microseconds since 1970, and the last time there is.

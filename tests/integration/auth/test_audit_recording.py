@@ -13,20 +13,20 @@ import pytest
 from fastapi.routing import iter_route_contexts
 from structlog.testing import capture_logs
 
-from cli.embedded.settings import folder_settings
+from cli.one_process.settings import folder_settings
 from common.adapters.disk_reserve import AMPLE_SECONDS
 from common.adapters.sql.accounts.audit import SqlAuditLog, write_entries
-from common.adapters.sql.images import takedowns
+from common.adapters.sql.images.hiding import takedowns
 from common.domain.accounts.principal import Principal, pseudonym
 from common.ports import Stores
 from common.wiring import open_ports
-from tests.support.commands import run_command
-from tests.support.databases import sqlite_database
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.fake_cloud import API, BLUE, LOGIN, RED, cloud, same_second, signed  # noqa: F401 - a fixture
-from tests.support.gateway import ADMIN, ALICE, BOB, unavailable
-from tests.support.pictures import photo_jpeg
-from tests.support.tickets import ticket
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.fake_cloud import API, BLUE, LOGIN, RED, cloud, same_second, signed  # noqa: F401 - a fixture
+from tests.support.api.gateway import ADMIN, ALICE, BOB, unavailable
+from tests.support.api.tickets import ticket
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.commands import run_command
+from tests.support.servers.databases import sqlite_database
 
 IMAGES = "/api/v1/images"
 WEBHOOKS = "/api/v1/webhooks"

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from common.adapters.keycloak import RemoteJwks
-from tests.support.key_sets import OLD, FakeClock
+from tests.support.access.key_sets import OLD, FakeClock
 
 
 async def test_a_realm_on_this_machine_is_reached_without_the_proxy_of_the_environment(

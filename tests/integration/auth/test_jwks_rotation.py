@@ -11,7 +11,7 @@ from prometheus_client import REGISTRY
 
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
 from common.errors import Unauthorized
-from tests.support.keycloak_realm import KeycloakRealm
+from tests.support.access.keycloak_realm import KeycloakRealm
 
 pytestmark = pytest.mark.slow
 

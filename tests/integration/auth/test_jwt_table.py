@@ -14,10 +14,10 @@ import pytest
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
 from common.config.settings import Settings
 from common.ports.issuer import TokenVerifier
-from tests.support.builders import image
-from tests.support.gateway import PICTURE, World, running, slug
-from tests.support.minting import SUBJECT, with_claims
-from tests.support.token_table import GOOD, GOOD_TOKEN, REFUSED, verifier_of_the_table
+from tests.support.access.minting import SUBJECT, with_claims
+from tests.support.access.token_table import GOOD, GOOD_TOKEN, REFUSED, verifier_of_the_table
+from tests.support.api.gateway import PICTURE, World, running, slug
+from tests.support.rows.builders import image
 
 UNCHALLENGED = 'Bearer realm="ImageProcessor"'
 MINE = image(owner=SUBJECT)

@@ -16,7 +16,7 @@ from common.errors import Unauthorized, Unavailable, WrongConfiguration
 from common.wiring import open_ports
 from image_processor_client import ClientCredentials, Password
 from tests.conftest import require_services
-from tests.support.oidc_issuer import API, mint, running_issuer
+from tests.support.access.oidc_issuer import API, mint, running_issuer
 
 APP = "6e74172b-be56-4843-9ff4-e66a39bb12e3"
 AUTH0 = {

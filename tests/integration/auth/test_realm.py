@@ -19,9 +19,9 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from tests.support.compose_secrets import make_secrets
-from tests.support.keycloak_realm import KeycloakRealm
-from tests.support.logins import code_after
+from tests.support.access.keycloak_realm import KeycloakRealm
+from tests.support.access.logins import code_after
+from tests.support.deployment.compose_secrets import make_secrets
 
 pytestmark = pytest.mark.slow
 

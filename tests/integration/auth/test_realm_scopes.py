@@ -6,7 +6,7 @@ import httpx
 import pytest
 from jose import jwt
 
-from tests.support.keycloak_realm import KeycloakRealm
+from tests.support.access.keycloak_realm import KeycloakRealm
 
 pytestmark = pytest.mark.slow
 

@@ -12,8 +12,8 @@ from jose import jwt
 
 from common.config.settings import Settings
 from common.wiring.login import open_login
-from tests.support.keycloak_realm import KeycloakRealm
-from tests.support.logins import cookies_of
+from tests.support.access.keycloak_realm import KeycloakRealm
+from tests.support.access.logins import cookies_of
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ import pytest
 from common.config.settings import load
 from common.errors import Unauthorized
 from common.wiring import open_ports
-from tests.support.oidc_issuer import mint, running_issuer
+from tests.support.access.oidc_issuer import mint, running_issuer
 
 USER = {"sub": "6f1d2c9e", "aud": ["images"]}
 SUPABASE = USER | {

@@ -8,12 +8,12 @@ from uuid import uuid4
 import pytest
 
 from cli.copying import backup
-from cli.embedded.settings import locking_data_folder
+from cli.one_process.settings import locking_data_folder
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.images.hidden_files import HiddenFile
-from tests.support.audit_entries import an_entry
-from tests.support.commands import run_command
-from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
+from tests.support.rows.audit_entries import an_entry
+from tests.support.rows.data_folders import LINK_KEY, DataFolder, files_in, query
+from tests.support.running.commands import run_command
 
 
 @pytest.fixture

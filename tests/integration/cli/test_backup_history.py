@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from cli.copying import backup, history
-from cli.embedded.settings import check_safe_to_open
 from cli.messages import RequestFailed
+from cli.one_process.settings import check_safe_to_open
 from common.errors import WrongConfiguration
-from tests.support.commands import run_command
-from tests.support.data_folders import DataFolder, files_in, query
+from tests.support.rows.data_folders import DataFolder, files_in, query
+from tests.support.running.commands import run_command
 
 NIGHT = datetime(2027, 1, 1, 3, 17, tzinfo=UTC)
 

@@ -5,14 +5,14 @@ from datetime import UTC, datetime
 
 import pytest
 
-from cli.embedded.check_objects import check_objects
+from cli.one_process.check_objects import check_objects
 from cli.pictures.renditions.plans import RemakeAll, Remove, Update
 from common.domain.processings.processing import parse
 from common.ports.blob_store import Bucket
-from tests.support.databases import opened, sqlite_database
-from tests.support.operated import Operated
-from tests.support.rotting import rotting_minio
-from tests.support.world import RENDITIONS
+from tests.support.servers.databases import opened, sqlite_database
+from tests.support.servers.rotting import rotting_minio
+from tests.support.worlds.operated import Operated
+from tests.support.worlds.world import RENDITIONS
 
 NEW = parse("resize:20")
 

@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from cli.embedded.settings import folder_settings
+from cli.one_process.settings import folder_settings
 from cli.server import serve
 from common.adapters.sql.connections.engine import MAX_IDLE_LOG_BYTES, connect_sqlite
 from common.adapters.sql.schema.snapshot import open_snapshot
 from common.adapters.sql.schema.snapshot_objects import list_objects
 from common.config.settings import load
 from common.errors import WrongConfiguration
-from tests.support.commands import run_command
-from tests.support.data_folders import DataFolder, files_in, query
+from tests.support.rows.data_folders import DataFolder, files_in, query
+from tests.support.running.commands import run_command
 
 NOBODY = 65534
 

@@ -18,7 +18,7 @@ from cli.server.doctor.finding import Grade
 from common.config.settings import Settings
 from common.domain.accounts.api_key import ApiKey
 from common.domain.accounts.principal import Role
-from tests.support.databases import execute, opened
+from tests.support.servers.databases import execute, opened
 
 
 def in_days(days):

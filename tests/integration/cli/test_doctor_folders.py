@@ -7,16 +7,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.embedded.settings import folder_settings
-from cli.embedded.source_options import RECORD, record_sources, with_named_and_recorded_sources
+from cli.one_process.settings import folder_settings
+from cli.one_process.source_options import RECORD, record_sources, with_named_and_recorded_sources
 from cli.server.doctor.examine_link_keys import examine_link_keys
 from cli.server.doctor.examine_source import examine_source
 from common.adapters.origins.folder import FolderOrigin
 from common.config.settings import Settings
-from tests.support.commands import run_command
-from tests.support.data_folders import LINK_KEY, DataFolder
-from tests.support.memory_stores import MemoryStores
-from tests.support.world import World
+from tests.support.rows.data_folders import LINK_KEY, DataFolder
+from tests.support.rows.memory_stores import MemoryStores
+from tests.support.running.commands import run_command
+from tests.support.worlds.world import World
 
 
 @pytest.fixture

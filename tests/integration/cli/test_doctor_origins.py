@@ -2,9 +2,9 @@
 
 import json
 
-from cli.embedded.settings import embedded_settings
+from cli.one_process.settings import embedded_settings
 from cli.server.doctor.command import run_doctor
-from tests.support.databases import sqlite_database
+from tests.support.servers.databases import sqlite_database
 
 
 async def test_doctor_fails_for_a_missing_folder(tmp_path, capsys):

@@ -9,8 +9,8 @@ import pytest
 from cli.server.doctor.advice import ADVICE
 from cli.server.doctor.examine import examine
 from cli.server.doctor.finding import Grade
-from tests.support.databases import execute, opened, transaction
 from tests.support.polling import eventually
+from tests.support.servers.databases import execute, opened, transaction
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ import pytest
 from cli.server.doctor.advice import ADVICE
 from cli.server.doctor.examine import examine
 from cli.server.doctor.finding import Grade
-from tests.support.databases import opened
 from tests.support.polling import eventually
-from tests.support.replicas import replicated_database
+from tests.support.servers.databases import opened
+from tests.support.servers.replicas import replicated_database
 
 pytestmark = pytest.mark.slow
 

@@ -15,17 +15,17 @@ from types import SimpleNamespace
 import pytest
 
 from cli.copying import backup, history
-from cli.embedded import earlier_backups
 from cli.messages import RequestFailed
+from cli.one_process import earlier_backups
 from common.adapters.files.owner_hash import read_owner_hash
 from common.adapters.sql.schema.migrate import upgrade
-from tests.support.commands import run_command
-from tests.support.data_folders import DataFolder, files_in, query
-from tests.support.deliveries import until
-from tests.support.old_databases import LAST_OF_1
 from tests.support.released import LAST_RELEASE_OF_1
 from tests.support.released.archives import unpack
 from tests.support.released.record import RECORDS
+from tests.support.rows.data_folders import DataFolder, files_in, query
+from tests.support.running.commands import run_command
+from tests.support.servers.deliveries import until
+from tests.support.servers.old_databases import LAST_OF_1
 
 NIGHT = datetime(2027, 1, 1, 3, 17, tzinfo=UTC)
 MANUAL = Path(__file__).parents[3] / "docs/operations/backup.md"

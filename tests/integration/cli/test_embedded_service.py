@@ -6,11 +6,11 @@ from unittest.mock import patch
 
 import pytest
 
-from cli.embedded.settings import embedded_settings
+from cli.one_process.settings import embedded_settings
 from cli.server.gateway import GIL_SWITCH_SECONDS
 from cli.server.standalone import run_standalone
-from tests.support.databases import sqlite_database
-from tests.support.sockets import free_port
+from tests.support.servers.databases import sqlite_database
+from tests.support.servers.sockets import free_port
 
 
 @pytest.mark.slow

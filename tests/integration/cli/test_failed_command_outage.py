@@ -4,8 +4,8 @@ import pytest
 from pydantic import SecretStr
 
 from common.config.settings import Settings
-from tests.support.failed_images import failed
-from tests.support.sockets import free_port
+from tests.support.rows.failed_images import failed
+from tests.support.servers.sockets import free_port
 
 
 def test_an_unavailable_database_exits_with_1_and_one_line(

@@ -8,10 +8,10 @@ import zlib
 
 import pytest
 
-from cli.moving.importing.columns import ListOptions
 from cli.moving.importing.entry import BadFile, Entry
-from cli.moving.importing.inputs import open_source
-from tests.support.sockets import Server, http_response
+from cli.moving.importing.lists.columns import ListOptions
+from cli.moving.importing.sources.inputs import open_source
+from tests.support.servers.sockets import Server, http_response
 
 LIMIT = 300_000
 FILE = random.Random(1).randbytes(LIMIT)
@@ -67,8 +67,8 @@ async def test_every_member_of_a_gzip_response_is_read(fetch):
 
 
 async def test_retry_after_may_be_a_date(fetch, monkeypatch):
-    monkeypatch.setattr("cli.moving.importing.url_source.PAUSES_SECONDS", (0,))
-    monkeypatch.setattr("cli.moving.importing.url_source.LONGEST_PAUSE_SECONDS", 1)
+    monkeypatch.setattr("cli.moving.importing.sources.url_source.PAUSES_SECONDS", (0,))
+    monkeypatch.setattr("cli.moving.importing.sources.url_source.LONGEST_PAUSE_SECONDS", 1)
     busy = http_response("503 Busy\r\nConnection: close\r\nRetry-After: Fri, 01 Jan 2100 00:00:00 GMT", b"")
     began = time.monotonic()
 

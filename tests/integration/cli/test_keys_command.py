@@ -14,8 +14,8 @@ from common.domain.accounts.ticket import Ticket
 from common.domain.ids import uuid7
 from common.errors import Unauthorized
 from common.wiring import open_dev_issuer
-from tests.support.databases import sqlite_database
-from tests.support.webhooks import webhook
+from tests.support.api.webhooks import webhook
+from tests.support.servers.databases import sqlite_database
 
 
 def keys(data, *arguments):

@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from tests.support.gateway_server import Server, client, serving
+from tests.support.api.gateway_server import Server, client, serving
 
 pytestmark = pytest.mark.slow
 

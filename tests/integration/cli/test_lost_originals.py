@@ -22,10 +22,10 @@ from common.domain.images.change import Change
 from common.domain.images.key_state import Superseded
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
-from tests.support import builders
-from tests.support.remakes import library
-from tests.support.store_image import store_image
-from tests.support.world import STALE
+from tests.support.rows import builders
+from tests.support.rows.store_image import store_image
+from tests.support.worlds.remakes import library
+from tests.support.worlds.world import STALE
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores
 
 DAY = timedelta(days=1)

@@ -11,7 +11,7 @@ import pytest
 from cli.messages import RequestFailed
 from cli.server import face_models
 from common.runtime.face_models import are_installed
-from tests.support.face_models import CONTENTS, use_small_models, wheel_with
+from tests.support.imaging.face_models import CONTENTS, use_small_models, wheel_with
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ import asyncpg
 import pytest
 from minio import Minio
 
-from cli.embedded.settings import folder_settings, locking_data_folder
 from cli.installation import run_with_ports
+from cli.one_process.settings import folder_settings, locking_data_folder
 from cli.server.gateway import _verify_database
 from common.adapters.sql.schema import transfer
 from common.config.links import DEVELOPMENT_LINK_KEY
@@ -29,15 +29,15 @@ from common.ports.audit_log import AuditFilter
 from common.ports.event_log import BEGINNING
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
-from tests.support.audit_entries import an_entry
-from tests.support.commands import run_command
-from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
-from tests.support.databases import opened
+from tests.support.api.webhooks import webhook
 from tests.support.released.archives import unpack
 from tests.support.released.record import RECORDS
-from tests.support.stored_rows import STATUS
-from tests.support.webhooks import webhook
-from tests.support.world import ALICE
+from tests.support.rows.audit_entries import an_entry
+from tests.support.rows.data_folders import LINK_KEY, DataFolder, files_in, query
+from tests.support.rows.stored_rows import STATUS
+from tests.support.running.commands import run_command
+from tests.support.servers.databases import opened
+from tests.support.worlds.world import ALICE
 from worker.upkeep.sweep import sweep
 
 

@@ -12,9 +12,9 @@ from typer.testing import CliRunner
 from cli.main import app
 from cli.messages import RequestFailed
 from common.domain.events.webhook import Webhook
-from tests.support.databases import opened, sqlite_database
-from tests.support.image_stores import completed
-from tests.support.webhooks import webhook
+from tests.support.api.webhooks import webhook
+from tests.support.rows.image_stores import completed
+from tests.support.servers.databases import opened, sqlite_database
 
 Run = Callable[..., str]
 

@@ -9,8 +9,8 @@ import pytest
 from redis import AuthenticationError, Redis
 
 from tests.conftest import require_services
-from tests.support.programs import service_program
-from tests.support.service_accounts import ACCOUNTS, PASSWORD, text_of
+from tests.support.servers.programs import service_program
+from tests.support.servers.service_accounts import ACCOUNTS, PASSWORD, text_of
 
 pytestmark = pytest.mark.slow
 

@@ -10,8 +10,8 @@ from minio.error import S3Error
 from redis import AuthenticationError, Redis
 
 from tests.support.chaos.servers import running_servers
-from tests.support.programs import from_conda_forge, services_path
-from tests.support.service_accounts import ACCOUNTS, PASSWORD
+from tests.support.servers.programs import from_conda_forge, services_path
+from tests.support.servers.service_accounts import ACCOUNTS, PASSWORD
 
 pytestmark = pytest.mark.slow
 ACCOUNT = "image_processor_app"

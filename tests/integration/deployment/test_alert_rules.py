@@ -9,7 +9,7 @@ from typer.main import get_command
 
 from cli.main import app
 from common.config.settings import Settings
-from tests.support.observability import FOLDER, alerts, rules, run_promtool
+from tests.support.deployment.observability import FOLDER, alerts, rules, run_promtool
 
 TESTS = sorted((FOLDER / "tests").glob("*.test.yml"))
 FIRING = re.compile(r'ALERTS\{alertname="(\w+)",alertstate="firing"\}')

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.compose_secrets import REALM, ROOT, make_secrets, run_secrets
+from tests.support.deployment.compose_secrets import REALM, ROOT, make_secrets, run_secrets
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support.observability import FOLDER, dashboards, expressions, filled_in, panels, run_promtool
+from tests.support.deployment.observability import FOLDER, dashboards, expressions, filled_in, panels, run_promtool
 
 PROVISIONING = FOLDER / "grafana" / "provisioning"
 DASHBOARDS = dashboards()

@@ -22,11 +22,11 @@ from common.usecases.free_results import delete_expired_results
 from common.usecases.mark_store import check_store_at_start, claim_store, is_marker
 from common.wiring import open_ports
 from gateway.images.delete_image import delete_image
-from tests.support.builders import image as built
-from tests.support.databases import execute, postgres_database
 from tests.support.polling import eventually
-from tests.support.replicas import own_server, replicated_database, unrelated_server
-from tests.support.world import ADMIN, World
+from tests.support.rows.builders import image as built
+from tests.support.servers.databases import execute, postgres_database
+from tests.support.servers.replicas import own_server, replicated_database, unrelated_server
+from tests.support.worlds.world import ADMIN, World
 from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.expire_images import empty_trash, expire_images
 from worker.upkeep.sweep import sweep

@@ -14,8 +14,8 @@ from common.domain.sign_of_life import Hold
 from common.ports.blob_store import Bucket
 from common.usecases.mark_store import check_store_at_start, claim_store
 from common.wiring import open_blobs, open_ports
-from tests.support.commands import run_command
-from tests.support.replicas import replicated_database
+from tests.support.running.commands import run_command
+from tests.support.servers.replicas import replicated_database
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,8 @@ import subprocess
 
 import pytest
 
-from tests.support.docker_engine import ROOT
-from tests.support.programs import from_conda_forge
+from tests.support.deployment.docker_engine import ROOT
+from tests.support.servers.programs import from_conda_forge
 
 pytestmark = pytest.mark.slow
 

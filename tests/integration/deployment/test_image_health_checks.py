@@ -9,7 +9,7 @@ from threading import Thread
 
 import pytest
 
-from tests.support.docker_engine import ROOT
+from tests.support.deployment.docker_engine import ROOT
 
 
 class Health(BaseHTTPRequestHandler):

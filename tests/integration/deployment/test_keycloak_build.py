@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from tests.support.docker_engine import ROOT
+from tests.support.deployment.docker_engine import ROOT
 
 pytestmark = pytest.mark.slow
 

@@ -22,11 +22,11 @@ import trustme
 from common.config.value_parsing import SECONDS
 from common.formats import Format
 from gateway.links.auto_format import picture_formats
-from tests.support.nginx import START, nginx_before
-from tests.support.nginx_requests import CHROME, DIRECT_UPLOAD, problem_of, serving
-from tests.support.nginx_requests import program as program
+from tests.support.deployment.nginx import START, nginx_before
+from tests.support.deployment.nginx_requests import CHROME, DIRECT_UPLOAD, problem_of, serving
+from tests.support.deployment.nginx_requests import program as program
 from tests.support.polling import wait_until
-from tests.support.sockets import free_port
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,8 @@ import subprocess
 import httpx
 import pytest
 
-from tests.support.nginx import START, nginx_before
-from tests.support.sockets import free_port
+from tests.support.deployment.nginx import START, nginx_before
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -11,14 +11,14 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from tests.support.nginx import START, nginx_before
-from tests.support.nginx_requests import (
+from tests.support.deployment.nginx import START, nginx_before
+from tests.support.deployment.nginx_requests import (
     CHROME,
     DIRECT_UPLOAD,
     problem_of,
     serving,
 )
-from tests.support.nginx_requests import program as program
+from tests.support.deployment.nginx_requests import program as program
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.slow

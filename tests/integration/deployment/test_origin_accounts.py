@@ -14,7 +14,7 @@ from minio.error import S3Error
 from minio.minioadmin import MinioAdmin
 
 from tests.conftest import require_services
-from tests.support.manifests import ROOT
+from tests.support.deployment.manifests import ROOT
 from tests.support.released.record import object_store
 
 pytestmark = pytest.mark.slow

@@ -15,11 +15,11 @@ import httpx
 import pytest
 import trustme
 
-from tests.support.logins import code_after, login_page
-from tests.support.nginx import NGINX, nginx_before, require_program
+from tests.support.access.logins import code_after, login_page
+from tests.support.deployment.nginx import NGINX, nginx_before, require_program
 from tests.support.polling import wait_until
-from tests.support.programs import run_privileged
-from tests.support.sockets import free_port
+from tests.support.servers.programs import run_privileged
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 
@@ -131,7 +131,9 @@ def _flood_of_the_firewall(folder: Path, flood: str) -> dict[str, float]:
     require_program(NFT, "--version")
     (folder / "rules").write_text(_blocks_of("operations/proxy.md", "nftables"), encoding="utf-8")
     # Twice, as after a change.
-    script = f'"{NFT}" -f "$1" && "{NFT}" -f "$1" && "{sys.executable}" -m tests.support.connection_flood {flood}'
+    script = (
+        f'"{NFT}" -f "$1" && "{NFT}" -f "$1" && "{sys.executable}" -m tests.support.deployment.connection_flood {flood}'
+    )
     return dict(
         json.loads(subprocess.check_output([*IN_A_NAMESPACE, "sh", "-c", script, "-", folder / "rules"], cwd=ROOT))
     )

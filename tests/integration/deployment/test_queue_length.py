@@ -22,9 +22,9 @@ from common.adapters.rabbitmq.topology import DEAD_QUEUE
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
-from tests.support.broker import Broker, management_url, open_broker
 from tests.support.polling import eventually
-from tests.support.stack import free_port
+from tests.support.running.stack import free_port
+from tests.support.servers.broker import Broker, management_url, open_broker
 
 pytestmark = pytest.mark.slow
 

@@ -18,8 +18,8 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage, decode
 from common.errors import WrongConfiguration
-from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually
+from tests.support.servers.broker import Broker, open_broker
 
 DEFINITIONS = json.loads((Path(__file__).parents[3] / "rabbitmq" / "definitions.json").read_text())
 # What an operator would write for an account that may declare nothing.

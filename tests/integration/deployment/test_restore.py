@@ -31,15 +31,15 @@ from common.usecases.mark_store import MARKERS, claim_store
 from common.wiring import open_ports
 from gateway.images.delete_image import delete_image
 from gateway.images.fetch_content import find_content, opened
-from tests.support.broker import Broker, open_broker
-from tests.support.builders import cause
-from tests.support.builders import image as built
-from tests.support.databases import execute, postgres_database
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.support.programs import service_program
-from tests.support.redis_servers import own_database
-from tests.support.world import ADMIN, ALICE, Upload, submitted
+from tests.support.rows.builders import cause
+from tests.support.rows.builders import image as built
+from tests.support.servers.broker import Broker, open_broker
+from tests.support.servers.databases import execute, postgres_database
+from tests.support.servers.programs import service_program
+from tests.support.servers.redis_servers import own_database
+from tests.support.worlds.world import ADMIN, ALICE, Upload, submitted
 from worker.app import open_renderer, run_worker
 
 pytestmark = pytest.mark.slow

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from common.adapters.sql.schema.migrate import upgrade
-from tests.support.docker_engine import ROOT
-from tests.support.programs import service_program
-from tests.support.replicas import own_server
+from tests.support.deployment.docker_engine import ROOT
+from tests.support.servers.programs import service_program
+from tests.support.servers.replicas import own_server
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from compose import check_secrets
-from tests.support.compose_secrets import ROOT, make_secrets, run_secrets
+from tests.support.deployment.compose_secrets import ROOT, make_secrets, run_secrets
 
 pytestmark = pytest.mark.slow
 

@@ -25,10 +25,10 @@ from redis.exceptions import NoPermissionError, ResponseError
 from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from tests.conftest import require_services
-from tests.support.databases import execute
-from tests.support.forked import ForkedStack
-from tests.support.pictures import photo_jpeg
-from tests.support.service_accounts import (
+from tests.support.files.pictures import photo_jpeg
+from tests.support.running.forked import ForkedStack
+from tests.support.servers.databases import execute
+from tests.support.servers.service_accounts import (
     PASSWORD,
     make_minio_user,
     make_rabbitmq_user,

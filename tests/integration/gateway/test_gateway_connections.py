@@ -11,8 +11,8 @@ from unittest.mock import patch
 import pytest
 
 from gateway.server import CONNECTION_BYTES, LimitedProtocol
-from tests.support.gateway import PICTURE
-from tests.support.gateway_server import END, FORM, PART, TOKEN, client, serving
+from tests.support.api.gateway import PICTURE
+from tests.support.api.gateway_server import END, FORM, PART, TOKEN, client, serving
 from tests.support.polling import eventually
 
 UPGRADE = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk"

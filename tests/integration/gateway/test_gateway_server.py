@@ -22,10 +22,10 @@ from common.runtime.http_server import listen, server_config
 from gateway import server as protocol
 from gateway.http import multipart
 from gateway.server import MAX_HEAD_BYTES
-from tests.support.gateway import PICTURE
-from tests.support.gateway_server import END, FORM, PART, TOKEN, Server, client, serving, uploaded
+from tests.support.api.gateway import PICTURE
+from tests.support.api.gateway_server import END, FORM, PART, TOKEN, Server, client, serving, uploaded
 from tests.support.polling import eventually
-from tests.support.stored_rows import set_image_columns
+from tests.support.rows.stored_rows import set_image_columns
 
 pytestmark = pytest.mark.slow
 

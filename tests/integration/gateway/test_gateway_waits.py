@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.support.gateway_server import TOKEN, Server, client, serving, uploaded
+from tests.support.api.gateway_server import TOKEN, Server, client, serving, uploaded
 from tests.support.polling import eventually
 
 WAIT = "Prefer: wait=30"

@@ -9,14 +9,14 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.support.observability import FOLDER, ROOT, rules, run_promtool
+from tests.support.deployment.observability import FOLDER, ROOT, rules, run_promtool
 
 # In a process of its own, because other tests have created series in this one.
 TWO_FAILED_UPLOADS = """
 import asyncio, json, pathlib, sys
 from unittest.mock import patch
 from common.errors import Unavailable
-from tests.support.gateway import ALICE, PICTURE, running
+from tests.support.api.gateway import ALICE, PICTURE, running
 
 async def main():
     async with running() as world:

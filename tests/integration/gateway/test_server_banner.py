@@ -6,7 +6,7 @@ import pytest
 
 from common.runtime.http_server import listen, serve
 from gateway.server import LimitedProtocol
-from tests.support.gateway import World
+from tests.support.api.gateway import World
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
 from common.wiring import open_ports
 from tests.contract.scripted_s3 import DONE, s3_error
-from tests.support.databases import sqlite_database
-from tests.support.sockets import Server, request_line
+from tests.support.servers.databases import sqlite_database
+from tests.support.servers.sockets import Server, request_line
 
 
 @pytest.fixture(autouse=True)

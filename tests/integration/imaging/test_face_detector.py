@@ -11,9 +11,9 @@ from common.config.settings import Settings
 from common.domain.processings.processing import parse
 from common.domain.sources.optimizations import Optimizations
 from common.runtime.face_models import are_installed
-from tests.support.pictures import jpeg
-from tests.support.programs import missing
-from tests.support.rendering import is_near
+from tests.support.files.pictures import jpeg
+from tests.support.imaging.rendering import is_near
+from tests.support.servers.programs import missing
 from worker.imaging.faces.detector import FAR, Detector
 from worker.pool.renderer import RenderPool
 

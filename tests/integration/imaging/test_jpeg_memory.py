@@ -6,7 +6,7 @@ import sys
 import pytest
 from PIL import Image
 
-from tests.support.pictures import jpeg
+from tests.support.files.pictures import jpeg
 
 
 @pytest.mark.slow

@@ -11,8 +11,8 @@ from common.domain.processings.cost import check_cost
 from common.domain.processings.processing import parse
 from common.formats import Format
 from common.formats.check_upload import read_header
-from tests.support.heif_files import coded, heif
-from tests.support.pictures import exif_block, photo
+from tests.support.files.heif_files import coded, heif
+from tests.support.files.pictures import exif_block, photo
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode
 from worker.pool.renderer import RenderPool

@@ -37,15 +37,15 @@ from common.ports.job_store import MAX_BATCH
 from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports
 from gateway.app import create_app
-from tests.support import wire
-from tests.support.broker import open_broker
-from tests.support.databases import postgres_database
-from tests.support.fakes import FakeTokenVerifier
-from tests.support.job_runner import consume_with, new_claimer, process_job
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.support.redis_servers import own_database
-from tests.support.wire import Wire
+from tests.support.servers import wire
+from tests.support.servers.broker import open_broker
+from tests.support.servers.databases import postgres_database
+from tests.support.servers.redis_servers import own_database
+from tests.support.servers.wire import Wire
+from tests.support.worlds.fakes import FakeTokenVerifier
+from tests.support.worlds.job_runner import consume_with, new_claimer, process_job
 from worker.jobs.policy import ProcessPolicy
 from worker.pool.renderer import RenderPool
 from worker.renders.serve_call import RequestRenderer

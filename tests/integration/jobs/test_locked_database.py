@@ -6,8 +6,8 @@ from datetime import timedelta
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs import reports
-from tests.support.databases import sqlite_database
-from tests.support.reports import a_report
+from tests.support.rows.reports import a_report
+from tests.support.servers.databases import sqlite_database
 
 
 async def test_a_lock_explains_missing_reports_until_the_workers_have_had_time_to_report(tmp_path, monkeypatch):

@@ -5,7 +5,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from common.config.settings import load
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.app import open_renderer, run_worker
 
 

@@ -13,8 +13,8 @@ from common.domain.images.key_state import Superseded
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job_selection import JobSelection
 from common.domain.wrong_clock import RetentionClock
-from tests.support.databases import opened
-from tests.support.earlier_rows import add_old_row, on
+from tests.support.rows.earlier_rows import add_old_row, on
+from tests.support.servers.databases import opened
 
 # The revision of 1.57.0.
 RELEASED = "0054"

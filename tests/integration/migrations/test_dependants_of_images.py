@@ -8,13 +8,13 @@ import pytest
 
 from common.adapters.sql.schema import migration_sessions
 from common.adapters.sql.schema.major_version import earlier_database
-from tests.support.commands import run_command
-from tests.support.data_folders import query
-from tests.support.databases import execute, postgres_database, transaction
-from tests.support.old_databases import LAST_OF_1, add_images, schema_of, upgrade_to
 from tests.support.released import LAST_RELEASE_OF_1
 from tests.support.released.archives import unpack
 from tests.support.released.record import RECORDS
+from tests.support.rows.data_folders import query
+from tests.support.running.commands import run_command
+from tests.support.servers.databases import execute, postgres_database, transaction
+from tests.support.servers.old_databases import LAST_OF_1, add_images, schema_of, upgrade_to
 
 pytestmark = pytest.mark.slow
 

@@ -3,11 +3,11 @@
 import pytest
 
 from common.adapters.sql.connections.sqlite_files import revision_of
-from tests.support.commands import run_command
 from tests.support.released import LAST_RELEASE_OF_1
 from tests.support.released.archives import unpack
 from tests.support.released.record import RECORDS
-from tests.support.sockets import free_port
+from tests.support.running.commands import run_command
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

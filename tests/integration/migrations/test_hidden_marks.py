@@ -9,9 +9,9 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.domain.ids import uuid7
 from common.errors import FileHidden
 from tests.contract.keyed_images import KEY, new, replacing
-from tests.support.databases import opened
-from tests.support.earlier_rows import COMPLETED, add_old_row
-from tests.support.image_stores import HOUR
+from tests.support.rows.earlier_rows import COMPLETED, add_old_row
+from tests.support.rows.image_stores import HOUR
+from tests.support.servers.databases import opened
 
 FAILED = {"status": "failed", "failure_code": "corrupt-image", "failure_detail": "It is cut.", "due_at": None}
 

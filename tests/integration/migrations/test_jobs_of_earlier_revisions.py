@@ -13,8 +13,8 @@ from common.adapters.sql.schema.migrate import config_for, upgrade
 from common.config.settings import Settings
 from common.domain.images.rendition import ImageStatus
 from tests.conftest import require_url
-from tests.support.databases import opened, postgres_database
-from tests.support.image_stores import HOUR, RESULT
+from tests.support.rows.image_stores import HOUR, RESULT
+from tests.support.servers.databases import opened, postgres_database
 
 pytestmark = pytest.mark.slow
 

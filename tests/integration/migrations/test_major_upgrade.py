@@ -11,15 +11,15 @@ import pytest
 from common.adapters.sql.connections.postgres_connections import APPLICATION_NAME
 from common.adapters.sql.schema import migration_sessions
 from common.errors import LaterMajorVersion, NotMigrated
-from tests.support.commands import run_command
-from tests.support.data_folders import DataFolder, files_in, query
-from tests.support.databases import execute, opened, postgres_database, transaction
-from tests.support.old_databases import LAST_OF_1, add_images, upgrade_to
-from tests.support.pgbouncer import through_pgbouncer
 from tests.support.released import LAST_RELEASE_OF_1
 from tests.support.released.archives import unpack
 from tests.support.released.record import RECORDS
-from tests.support.sockets import free_port
+from tests.support.rows.data_folders import DataFolder, files_in, query
+from tests.support.running.commands import run_command
+from tests.support.servers.databases import execute, opened, postgres_database, transaction
+from tests.support.servers.old_databases import LAST_OF_1, add_images, upgrade_to
+from tests.support.servers.pgbouncer import through_pgbouncer
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -10,9 +10,9 @@ import pytest
 from sqlalchemy import Engine, event
 
 from common.adapters.sql.schema.migrate import upgrade
-from tests.support.data_folders import query
-from tests.support.earlier_rows import insert_row, old_row, on
-from tests.support.old_databases import upgrade_to
+from tests.support.rows.data_folders import query
+from tests.support.rows.earlier_rows import insert_row, old_row, on
+from tests.support.servers.old_databases import upgrade_to
 
 ROWS = 400
 ROW_BYTES = 50_000

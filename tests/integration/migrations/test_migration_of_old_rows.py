@@ -11,11 +11,11 @@ from sqlalchemy import select
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.schema.migrate import config_for, upgrade
 from common.domain.images.rendition import AskedBy
-from tests.support.builders import rendition_of
-from tests.support.databases import opened
-from tests.support.earlier_rows import COMPLETED, add_old_row, on
-from tests.support.image_stores import HOUR
-from tests.support.old_databases import upgrade_to
+from tests.support.rows.builders import rendition_of
+from tests.support.rows.earlier_rows import COMPLETED, add_old_row, on
+from tests.support.rows.image_stores import HOUR
+from tests.support.servers.databases import opened
+from tests.support.servers.old_databases import upgrade_to
 
 BEFORE = "0059"
 USAGE = """

@@ -9,9 +9,9 @@ import pytest
 
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.images.image import OriginCopy
-from tests.support.databases import opened
-from tests.support.earlier_rows import add_old_row
-from tests.support.image_stores import RESULT
+from tests.support.rows.earlier_rows import add_old_row
+from tests.support.rows.image_stores import RESULT
+from tests.support.servers.databases import opened
 
 RELEASED = "0054"
 NOW = datetime(2026, 3, 1, 2, 3, 4, 567_891, tzinfo=UTC)

@@ -26,12 +26,12 @@ from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import jobs_of
 from common.errors import NotMigrated, Unavailable
 from common.ports.catalog import ListFilter
-from tests.support.builders import image, several
-from tests.support.databases import opened, postgres_database
-from tests.support.earlier_rows import add_old_row, insert_row, old_row, old_table, on
-from tests.support.image_stores import HOUR
-from tests.support.old_databases import upgrade_to
-from tests.support.sockets import free_port
+from tests.support.rows.builders import image, several
+from tests.support.rows.earlier_rows import add_old_row, insert_row, old_row, old_table, on
+from tests.support.rows.image_stores import HOUR
+from tests.support.servers.databases import opened, postgres_database
+from tests.support.servers.old_databases import upgrade_to
+from tests.support.servers.sockets import free_port
 
 FIRST = "0005"
 BEFORE_SPLIT = "0060"

@@ -13,9 +13,9 @@ from common.adapters.sql.schema import migration_sessions
 from common.adapters.sql.schema.migrate import config_for, head_revision, upgrade
 from common.errors import Unavailable
 from migrations import online
-from tests.support.databases import execute, opened, poll, postgres_database, transaction
-from tests.support.old_databases import add_images, schema_of, upgrade_to
 from tests.support.polling import eventually
+from tests.support.servers.databases import execute, opened, poll, postgres_database, transaction
+from tests.support.servers.old_databases import add_images, schema_of, upgrade_to
 
 pytestmark = pytest.mark.slow
 

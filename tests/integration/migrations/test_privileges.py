@@ -12,9 +12,9 @@ from alembic.operations import Operations
 from common.adapters.sql.schema.metadata import METADATA
 from common.adapters.sql.schema.migrate import upgrade
 from migrations import online
-from tests.support.commands import run_command
-from tests.support.databases import execute, postgres_database, transaction
-from tests.support.old_databases import LAST_OF_1, add_images, upgrade_to
+from tests.support.running.commands import run_command
+from tests.support.servers.databases import execute, postgres_database, transaction
+from tests.support.servers.old_databases import LAST_OF_1, add_images, upgrade_to
 
 pytestmark = pytest.mark.slow
 

@@ -1,6 +1,6 @@
 """migrations/schema.sql describes the database that the migrations make."""
 
-from tests.support.schema import SCHEMA_FILE, schema_of
+from tests.support.rows.schema import SCHEMA_FILE, schema_of
 
 
 async def test_the_schema_file_is_current(database):

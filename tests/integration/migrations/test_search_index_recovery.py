@@ -14,11 +14,11 @@ from cli.server.doctor.advice import ADVICE
 from cli.server.doctor.examine import examine
 from cli.server.doctor.finding import Grade
 from common.adapters.sql.schema.migrate import upgrade
-from tests.support.data_folders import DataFolder, query
-from tests.support.databases import execute, opened, postgres_database, transaction
-from tests.support.old_databases import add_images, upgrade_to
 from tests.support.polling import eventually
-from tests.support.programs import service_program
+from tests.support.rows.data_folders import DataFolder, query
+from tests.support.servers.databases import execute, opened, postgres_database, transaction
+from tests.support.servers.old_databases import add_images, upgrade_to
+from tests.support.servers.programs import service_program
 
 pytestmark = pytest.mark.slow
 

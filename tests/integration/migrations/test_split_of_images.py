@@ -19,8 +19,8 @@ from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.schema.migrate import config_for
 from common.errors import NotMigrated
-from tests.support.databases import execute, postgres_database
 from tests.support.released.archives import unpack
+from tests.support.servers.databases import execute, postgres_database
 
 RECORDS = Path(__file__).parents[2] / "data" / "released"
 # The tables of these releases are split already.

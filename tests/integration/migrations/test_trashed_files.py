@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.ids import uuid7
-from tests.support.databases import opened
-from tests.support.earlier_rows import COMPLETED, add_old_row
+from tests.support.rows.earlier_rows import COMPLETED, add_old_row
+from tests.support.servers.databases import opened
 
 
 def sha256(content):

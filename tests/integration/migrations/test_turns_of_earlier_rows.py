@@ -6,11 +6,11 @@ from datetime import UTC, datetime
 import pytest
 
 from common.adapters.sql.schema.migrate import upgrade
-from tests.support.builders import image
-from tests.support.databases import opened
-from tests.support.earlier_rows import add_old_row
-from tests.support.image_stores import HOUR
-from tests.support.old_databases import upgrade_to
+from tests.support.rows.builders import image
+from tests.support.rows.earlier_rows import add_old_row
+from tests.support.rows.image_stores import HOUR
+from tests.support.servers.databases import opened
+from tests.support.servers.old_databases import upgrade_to
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,7 @@ import pytest
 
 from common.adapters.sql.connections.sqlite_files import revision_of, save_rollback_file
 from common.config.settings import Settings
-from tests.support.data_folders import DataFolder
+from tests.support.rows.data_folders import DataFolder
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 

@@ -13,10 +13,10 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.domain import ids
 from common.domain.ids import uuid7
 from common.observability import telemetry
-from tests.support.databases import opened, transaction
-from tests.support.earlier_rows import COMPLETED, insert_row, old_row, on
-from tests.support.old_databases import upgrade_to
 from tests.support.polling import eventually
+from tests.support.rows.earlier_rows import COMPLETED, insert_row, old_row, on
+from tests.support.servers.databases import opened, transaction
+from tests.support.servers.old_databases import upgrade_to
 
 AUDIT, EVENTS = METADATA.tables["audit_entries"], METADATA.tables["events"]
 # The last revision with the table of 1.x, and the first that has `trashed_with`.

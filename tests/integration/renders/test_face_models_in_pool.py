@@ -10,7 +10,7 @@ from common.domain.processings.processing import parse
 from common.errors import Unavailable
 from common.ports.renderer import FACE_MODELS
 from common.runtime.face_models import are_installed
-from tests.support.programs import missing
+from tests.support.servers.programs import missing
 from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow

@@ -2,7 +2,7 @@
 
 from common.config.settings import Settings
 from common.domain.processings.processing import parse
-from tests.support.credited_files import exif, saved, sources
+from tests.support.files.credited_files import exif, saved, sources
 from worker.app import open_renderer
 
 

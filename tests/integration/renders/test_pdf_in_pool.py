@@ -11,7 +11,7 @@ from common.config.settings import Settings
 from common.domain.images.rendition import FailureCode, Measured
 from common.domain.processings.processing import parse
 from common.errors import PictureRefused
-from tests.support.pdf_files import page, pdf, stream, text_page
+from tests.support.files.pdf_files import page, pdf, stream, text_page
 from worker.imaging.text import fonts
 from worker.pool.renderer import RenderPool
 

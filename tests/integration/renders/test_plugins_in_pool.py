@@ -11,8 +11,8 @@ from common.domain.images.rendition import FailureCode
 from common.domain.processings.processing import parse
 from common.errors import RenderInterrupted, WrongConfiguration
 from common.ports.renderer import ResultBuffer
-from tests.support.pictures import photo_png
-from tests.support.plugins import installed
+from tests.support.files.pictures import photo_png
+from tests.support.imaging.plugins import installed
 from worker.app import open_renderer
 
 

@@ -25,10 +25,10 @@ from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.renderer import ResultBuffer
-from tests.support.pictures import photo_jpeg, png
+from tests.support.files.pictures import photo_jpeg, png
+from tests.support.files.profiles import swelling_profile
+from tests.support.imaging.scripted_render import obey
 from tests.support.polling import wait_until
-from tests.support.profiles import swelling_profile
-from tests.support.scripted_render import obey
 from worker.pool.memory_usage import PrivateMemory
 from worker.pool.renderer import RenderPool
 
@@ -554,7 +554,7 @@ from pathlib import Path
 import uvloop
 from common.config.settings import load
 from common.domain.processings.processing import parse
-from tests.support.scripted_render import obey
+from tests.support.imaging.scripted_render import obey
 from worker.pool.renderer import RenderPool
 
 async def main(folder):

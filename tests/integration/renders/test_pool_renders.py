@@ -19,8 +19,8 @@ from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Format
-from tests.support.pictures import photo_jpeg
-from tests.support.scripted_render import obey
+from tests.support.files.pictures import photo_jpeg
+from tests.support.imaging.scripted_render import obey
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode
 from worker.pool.renderer import RenderPool

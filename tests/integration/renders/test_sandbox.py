@@ -26,8 +26,8 @@ from common.domain.images.rendition import Rendered
 from common.domain.processings import processing
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
-from tests.support.outcomes import LIMITS, outcome
-from tests.support.seeds import hostile, seeds
+from tests.support.files.seeds import hostile, seeds
+from tests.support.imaging.outcomes import LIMITS, outcome
 from worker.pool.files import Files
 from worker.pool.render_process import RESPONSE_BYTES
 from worker.pool.renderer import RenderPool

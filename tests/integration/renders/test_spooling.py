@@ -17,7 +17,7 @@ from common.domain.processings.processing import parse
 from common.errors import RenderInterrupted
 from common.ports.blob_store import IN_MEMORY_BYTES
 from common.ports.renderer import ResultBuffer
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow

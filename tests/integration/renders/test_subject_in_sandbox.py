@@ -1,7 +1,7 @@
 from common.config.settings import load
 from common.domain.processings.processing import parse
-from tests.support.pictures import photo_jpeg
-from tests.support.rendering import render
+from tests.support.files.pictures import photo_jpeg
+from tests.support.imaging.rendering import render
 from worker.pool.renderer import RenderPool
 
 

@@ -17,10 +17,10 @@ import pytest
 
 from common.config.settings import Settings
 from tests.e2e.conftest import own_services
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
-from tests.support.watched import ROOT
+from tests.support.running.stack import Stack
+from tests.support.running.watched import ROOT
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +29,7 @@ PLANTED = """
 import asyncio, hashlib, os, time
 from pathlib import Path
 from urllib.request import urlopen
-from tests.support import watched
+from tests.support.running import watched
 
 BYTES = bytes(50_000_000)
 
@@ -59,7 +59,7 @@ def repeated(findings: Path) -> dict[str, int]:
 def stack(settings: Settings, tmp_path: Path, findings: Path) -> Iterator[Stack]:
     with own_services(settings) as environment:
         environment |= {"WATCHED": str(findings), "PYTHONPATH": str(ROOT)}
-        stack = Stack(tmp_path, environment, settings.issuer, (sys.executable, "-m", "tests.support.watched"))
+        stack = Stack(tmp_path, environment, settings.issuer, (sys.executable, "-m", "tests.support.running.watched"))
         try:
             stack.start()
             yield stack

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from common.runtime.http_server import LAG_INTERVAL_SECONDS, listen, serve
-from tests.support.observability import sampled
+from tests.support.deployment.observability import sampled
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.slow

@@ -18,7 +18,7 @@ from common.config.settings import load
 from common.domain.processings.processing import parse
 from common.errors import WrongConfiguration
 from common.ports.renderer import ResultBuffer
-from tests.support.pictures import photo, photo_jpeg
+from tests.support.files.pictures import photo, photo_jpeg
 from worker.app import open_renderer
 from worker.pool.renderer import RenderPool
 

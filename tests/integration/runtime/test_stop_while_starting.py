@@ -8,9 +8,9 @@ from signal import SIGINT, SIGTERM
 import pytest
 
 from tests.support.polling import wait_until
-from tests.support.programs import run_privileged
-from tests.support.sockets import free_port
-from tests.support.stack import PROGRAM, Process
+from tests.support.running.stack import PROGRAM, Process
+from tests.support.servers.programs import run_privileged
+from tests.support.servers.sockets import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from typing import Any
 import httpx
 import pytest
 
-from cli.embedded.settings import embedded_settings
+from cli.one_process.settings import embedded_settings
 from common.config.settings import Settings, load
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Priority
@@ -22,11 +22,11 @@ from common.wiring import open_ports
 from gateway.app import create_app
 from gateway.uploads import store_upload
 from tests.e2e.conftest import own_services
-from tests.support.databases import sqlite_database
-from tests.support.fakes import FakeTokenVerifier
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
+from tests.support.servers.databases import sqlite_database
 from tests.support.spans import Recorder, Tree, recorded, tree
+from tests.support.worlds.fakes import FakeTokenVerifier
 from worker.app import open_renderer, run_worker
 
 pytestmark = pytest.mark.slow

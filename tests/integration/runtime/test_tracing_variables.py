@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.stack import PROGRAM
+from tests.support.running.stack import PROGRAM
 
 
 def last_words(folder: Path, **variables: str) -> tuple[int, str]:

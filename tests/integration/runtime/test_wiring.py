@@ -10,7 +10,7 @@ import pytest
 from common.config.settings import load
 from common.errors import RateLimited
 from common.wiring import open_ports
-from tests.support.databases import sqlite_database
+from tests.support.servers.databases import sqlite_database
 
 PROGRAM = """
 import asyncio, sys

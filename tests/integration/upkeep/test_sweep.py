@@ -24,10 +24,10 @@ from common.ports import Ports
 from common.ports.blob_store import BlobStore, Bucket
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
-from tests.support.databases import execute, opened
 from tests.support.polling import eventually
-from tests.support.sockets import Server, free_port, proxy_to
-from tests.support.world import ALICE, World
+from tests.support.servers.databases import execute, opened
+from tests.support.servers.sockets import Server, free_port, proxy_to
+from tests.support.worlds.world import ALICE, World
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 from worker.upkeep.expire_images import expire_images

@@ -9,8 +9,8 @@ import pytest
 from cli.pictures.sweep import _print_findings
 from common.ports.blob_store import Bucket
 from gateway.images.remake_rendition import free_rendition
-from tests.support.remakes import library
-from tests.support.world import RENDITIONS
+from tests.support.worlds.remakes import library
+from tests.support.worlds.world import RENDITIONS
 from worker.upkeep import sweep as sweeping
 
 

@@ -20,11 +20,11 @@ from common.adapters.minio import MinioBlobStore
 from common.adapters.sql.accounts.tables import TICKETS
 from common.ports.blob_store import Bucket
 from gateway.tickets.direct_upload import LONG_HEAD_BYTES
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ALICE, BOB, ORIGINAL, PICTURE, running, slug
-from tests.support.nginx import nginx_before
-from tests.support.pictures import jpeg_segment, photo_png, with_segments
-from tests.support.sockets import Server, free_port, http_response
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ALICE, BOB, ORIGINAL, PICTURE, running, slug
+from tests.support.deployment.nginx import nginx_before
+from tests.support.files.pictures import jpeg_segment, photo_png, with_segments
+from tests.support.servers.sockets import Server, free_port, http_response
 from worker.upkeep.sweep import sweep
 
 OTHER = PICTURE[:-3] + b"abc"

@@ -3,8 +3,8 @@
 import pytest
 
 from common.domain.accounts.payer import Payer
-from tests.support.gateway import PICTURE
-from tests.support.gateway_server import END, FORM, PART, TOKEN, client, serving
+from tests.support.api.gateway import PICTURE
+from tests.support.api.gateway_server import END, FORM, PART, TOKEN, client, serving
 from tests.support.polling import eventually
 
 

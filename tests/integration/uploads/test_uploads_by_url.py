@@ -14,9 +14,9 @@ import trustme
 
 from common.adapters.web import client
 from common.adapters.web.downloads import HttpDownloader
-from tests.support.certified_server import certified
-from tests.support.gateway import ALICE, ORIGINAL, PICTURE, running, slug
-from tests.support.sockets import Server, http_response, request_line
+from tests.support.api.gateway import ALICE, ORIGINAL, PICTURE, running, slug
+from tests.support.servers.certified_server import certified
+from tests.support.servers.sockets import Server, http_response, request_line
 
 PRIVATE = "127.0.0.1"
 PUBLIC = "127.0.0.2"

@@ -10,12 +10,12 @@ import pytest
 
 from common.adapters.web.client import HttpWebClient
 from common.domain.accounts.principal import Role
-from tests.support.api_keys import api_key
-from tests.support.databases import opened, sqlite_database
-from tests.support.gateway import ADMIN, ALICE, BOB, World, running, slug
-from tests.support.image_stores import completed
-from tests.support.sockets import Server, silence
-from tests.support.stores import SqlStores
+from tests.support.access.api_keys import api_key
+from tests.support.api.gateway import ADMIN, ALICE, BOB, World, running, slug
+from tests.support.rows.image_stores import completed
+from tests.support.rows.stores import SqlStores
+from tests.support.servers.databases import opened, sqlite_database
+from tests.support.servers.sockets import Server, silence
 
 WEBHOOKS = "/api/v1/webhooks"
 # Nothing sends deliveries here. Only the name localhost is allowed to be private.

@@ -14,9 +14,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from common.adapters.web.client import HttpWebClient
 from common.errors import NoResponse
-from tests.support.certified_server import certified
 from tests.support.polling import wait_until
-from tests.support.sockets import ScriptedHttp, Server, free_port, http_response, silence
+from tests.support.servers.certified_server import certified
+from tests.support.servers.sockets import ScriptedHttp, Server, free_port, http_response, silence
 
 
 @pytest.fixture

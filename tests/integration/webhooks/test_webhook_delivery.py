@@ -21,14 +21,14 @@ from common.domain.accounts.principal import Role
 from common.domain.delivery.cache_tags import key_tag
 from common.domain.events.event import Event, EventType
 from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
-from tests.support.databases import opened, postgres_database, sqlite_database
-from tests.support.gateway import World
-from tests.support.image_stores import completed, failed
+from tests.support.api.gateway import World
+from tests.support.api.webhooks import SECRET, webhook
 from tests.support.polling import eventually
-from tests.support.receivers import Receiver
-from tests.support.sockets import ScriptedHttp, Server, silence
-from tests.support.stores import SqlStores
-from tests.support.webhooks import SECRET, webhook
+from tests.support.rows.image_stores import completed, failed
+from tests.support.rows.stores import SqlStores
+from tests.support.servers.databases import opened, postgres_database, sqlite_database
+from tests.support.servers.receivers import Receiver
+from tests.support.servers.sockets import ScriptedHttp, Server, silence
 from worker.app import delivery_policy
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores
 from worker.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy

@@ -21,13 +21,13 @@ import redis
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from common.ports import Ports
-from tests.support.brokers import KafkaQueues, RedisQueues
 from tests.support.chaos.faulty import faulty
 from tests.support.chaos.proxy import Proxy
 from tests.support.chaos.servers import Server
 from tests.support.chaos.system import Program, System
 from tests.support.polling import wait_until
-from tests.support.sockets import free_port
+from tests.support.servers.brokers import KafkaQueues, RedisQueues
+from tests.support.servers.sockets import free_port
 
 End = Callable[[], None]
 Begin = Callable[[System, random.Random], End]

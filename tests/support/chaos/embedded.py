@@ -12,11 +12,11 @@ from pathlib import Path
 import httpx
 from PIL import Image
 
-from tests.support.commands import run_command
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 from tests.support.polling import wait_until
-from tests.support.receivers import Message
-from tests.support.stack import Stack
+from tests.support.running.commands import run_command
+from tests.support.running.stack import Stack
+from tests.support.servers.receivers import Message
 
 # Each upload has a gray corner of its own, which its result still shows.
 GRAY_STEP = 10

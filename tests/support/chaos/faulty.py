@@ -2,7 +2,7 @@
 
     python -m tests.support.chaos.faulty --at images.add --on-call 3 --after --do kill gateway
 
-The points are here and not in the product: `tests/support/disturbed.py` wraps the ports that the program opens.
+The points are here and not in the product: `tests/support/worlds/disturbed.py` wraps the ports that the program opens.
 """
 
 import argparse
@@ -20,7 +20,7 @@ from common import wiring
 from common.errors import Unavailable
 from common.ports import Ports
 from common.usecases import mark_store
-from tests.support.disturbed import Disturbed
+from tests.support.worlds.disturbed import Disturbed
 
 DEEDS = ("kill", "stop", "raise")
 
@@ -77,7 +77,7 @@ def run(arguments: Sequence[str]) -> None:
                 yield DisturbedAt(ports, options.at, options.on_call, options.do, after=options.after).ports
 
     # A forked program has imported the commands already.
-    for name in ("common.wiring", "cli.server.gateway", "cli.embedded.one_process"):
+    for name in ("common.wiring", "cli.server.gateway", "cli.one_process.service"):
         if name in sys.modules:
             vars(sys.modules[name])["open_ports"] = disturbed_ports
     main.app([options.kind])

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from tests.support import forked
-from tests.support.stack import PROGRAM
+from tests.support.running import forked
+from tests.support.running.stack import PROGRAM
 
 # Not stepping.py, which has to replace the clock before the imports.
 MODULES = ("tests.support.chaos.faulty", "tests.support.chaos.moody")

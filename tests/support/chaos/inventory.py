@@ -18,7 +18,7 @@ from common.ports.blob_store import Bucket
 from common.usecases.mark_store import is_marker
 from common.wiring import database_url, open_ports
 from tests.support.chaos.ledger import Row
-from tests.support.stored_rows import STATUS
+from tests.support.rows.stored_rows import STATUS
 from worker.upkeep.survey import Findings
 from worker.upkeep.sweep import sweep
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from cli.main import main
 from common.domain.images.rendition import Rendered
 from common.formats import Limits
-from tests.support.pictures import jpeg_segment, photo_jpeg, with_segments
+from tests.support.files.pictures import jpeg_segment, photo_jpeg, with_segments
 from worker import app
 from worker.imaging import rendering as imaging
 from worker.pool.files import Files

@@ -10,14 +10,14 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
-from cli.embedded.settings import folder_settings
+from cli.one_process.settings import folder_settings
 from tests.support.chaos.inventory import Inventory
 from tests.support.chaos.proxy import Proxy
 from tests.support.chaos.servers import Servers
 from tests.support.chaos.system import SHORT, Program, System, lasting_port
 from tests.support.chaos.visitors import OWNER, OWNERS_NAME
 from tests.support.polling import wait_until
-from tests.support.stack import add_key
+from tests.support.running.stack import add_key
 from worker.upkeep.measure_backlog import QUEUES
 
 

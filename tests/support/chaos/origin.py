@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from PIL import Image
 
-from tests.support.pictures import raw_png
+from tests.support.files.pictures import raw_png
 
 PATHS = 24
 SIZE = (120, 60)

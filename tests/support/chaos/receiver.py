@@ -12,10 +12,10 @@ import httpx
 from common.ports import Ports
 from tests.support.chaos.ledger import FINAL, Accepted, Row
 from tests.support.chaos.system import System
-from tests.support.databases import execute
 from tests.support.polling import eventually, wait_until
-from tests.support.receivers import Receiver
-from tests.support.sockets import Server
+from tests.support.servers.databases import execute
+from tests.support.servers.receivers import Receiver
+from tests.support.servers.sockets import Server
 
 # Longer than a delivery is held for a worker that was killed.
 DELIVERED_SECONDS = 120.0

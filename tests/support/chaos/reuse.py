@@ -8,10 +8,10 @@ from functools import partial
 from common.usecases.check_dependencies import FRESH_SECONDS
 from tests.support.chaos.ledger import Ledger
 from tests.support.chaos.system import Program, System
-from tests.support.databases import execute
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM
-from tests.support.stored_rows import DELETE_ALL_IMAGES
+from tests.support.rows.stored_rows import DELETE_ALL_IMAGES
+from tests.support.running.stack import PROGRAM
+from tests.support.servers.databases import execute
 
 
 def renew(system: System, *, with_worker: bool) -> None:

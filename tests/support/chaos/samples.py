@@ -18,7 +18,7 @@ from PIL import Image
 from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.formats import Limits
-from tests.support.pictures import photo, photo_jpeg, photo_png, raw_png
+from tests.support.files.pictures import photo, photo_jpeg, photo_png, raw_png
 from worker.imaging.rendering import render_file
 
 GOOD = "good"

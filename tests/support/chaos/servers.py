@@ -19,7 +19,7 @@ from pathlib import Path
 
 from common.adapters.sql.schema.migrate import upgrade
 from tests.support.polling import wait_until
-from tests.support.programs import services_path
+from tests.support.servers.programs import services_path
 
 ROOT = Path(__file__).parents[3]
 NUMBERS = (1, 2, 3)

@@ -29,9 +29,9 @@ from tests.support.chaos.ledger import Accepted, Ledger, Row, judge, why_stuck
 from tests.support.chaos.proxy import KafkaProxy, Proxy
 from tests.support.chaos.samples import Sample
 from tests.support.chaos.servers import Servers
-from tests.support.databases import execute
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Process
+from tests.support.running.stack import PROGRAM, Process
+from tests.support.servers.databases import execute
 
 # Everything that a fault makes anybody wait for is over in seconds.
 SHORT = {

@@ -6,7 +6,7 @@ Each returns the last response that it got.
 import httpx
 
 from common.domain.processings.processing import DEFAULT
-from tests.support.direct_uploads import UPLOADS, announcement
+from tests.support.api.direct_uploads import UPLOADS, announcement
 
 SECOND = "resize:40"
 

@@ -13,7 +13,7 @@ import cloudinary.uploader
 import cloudinary.utils
 from cloudinary.exceptions import Error
 
-from tests.support.node import node_path, run_in
+from tests.support.running.node import node_path, run_in
 
 HERE = Path(__file__).parent
 EXAMPLE = HERE.parents[2] / "examples/cloudinary"

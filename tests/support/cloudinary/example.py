@@ -7,9 +7,9 @@ import pytest
 
 from tests.support.cloudinary.clients import GUARD
 from tests.support.cloudinary.servers import variable
-from tests.support.next_app import running
-from tests.support.node import node_path
-from tests.support.stack import Process, free_port
+from tests.support.running.next_app import running
+from tests.support.running.node import node_path
+from tests.support.running.stack import Process, free_port
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager
 
 from PIL import Image
 
-from tests.support.pictures import png
+from tests.support.files.pictures import png
 
 ACCOUNT = {"cloud_name": "demo", "api_key": "123456789012345", "api_secret": "Kq3-vN8xw_Lr5TzB0mYc7HdJ2sA"}
 # Of a source that isn't public.

@@ -29,8 +29,8 @@ from common.ports.variant_store import VariantUse
 from common.usecases.finish_deletion import finish_due_deletions
 from tests.support.histories import shown
 from tests.support.histories.steps import NAMES, OWNERS, TAGS
-from tests.support.image_stores import FAILURE, HOUR, age_keys
-from tests.support.world import RENDITIONS, World
+from tests.support.rows.image_stores import FAILURE, HOUR, age_keys
+from tests.support.worlds.world import RENDITIONS, World
 
 START = datetime(2026, 1, 2, tzinfo=UTC)
 CENTURY = timedelta(days=36_500)

@@ -8,7 +8,6 @@ from uuid import uuid4
 
 import httpx
 
-from tests.support.commands import Ended, run_command
 from tests.support.leaks import pictures
 from tests.support.leaks.closed_files import Resource
 from tests.support.leaks.model import Marker, Model, Word, hides_marker
@@ -17,7 +16,8 @@ from tests.support.leaks.publicity import FUTURE_END, FUTURE_START, PAST_END, PA
 from tests.support.leaks.service import SOURCE
 from tests.support.leaks.witness import Subject
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
+from tests.support.running.commands import Ended, run_command
+from tests.support.running.stack import Stack
 
 
 def path_of(key: str) -> str:

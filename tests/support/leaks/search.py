@@ -15,7 +15,7 @@ from tests.support.leaks.scene import Scene
 from tests.support.leaks.service import CACHED_SECONDS
 from tests.support.leaks.ways_out import WAYS_OUT, Visit
 from tests.support.leaks.witness import Intent, Place, Sightings, Witness
-from tests.support.stack import Stack
+from tests.support.running.stack import Stack
 
 # If a judge objects, the stranger looks again after each of these pauses, because a job may be about to end.
 PAUSES_SECONDS = (0.1, 0.4, 1.5)

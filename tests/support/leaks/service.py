@@ -4,8 +4,8 @@ import json
 import sys
 from pathlib import Path
 
-from tests.support.forked import ForkedProcess, run_program
-from tests.support.stack import Stack
+from tests.support.running.forked import ForkedProcess, run_program
+from tests.support.running.stack import Stack
 
 SOURCE = "shop"
 CLOUD = "acme"

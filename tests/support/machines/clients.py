@@ -17,8 +17,8 @@ from tests.support.chaos.connections import Connections
 from tests.support.chaos.ledger import Ledger
 from tests.support.chaos.load import RETRY_LATER
 from tests.support.chaos.samples import GOOD, rendered
+from tests.support.files.pictures import photo_jpeg
 from tests.support.machines.network import Machine
-from tests.support.pictures import photo_jpeg
 
 URL = "http://balancer:3000"
 

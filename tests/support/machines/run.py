@@ -25,7 +25,7 @@ from tests.support.machines.clients import URL, Balancer, Pulse
 from tests.support.machines.clusters import MinIO, PostgreSQL, RabbitMQ, Redis
 from tests.support.machines.launch import MAX_SECONDS
 from tests.support.machines.network import Machine, make_machines
-from tests.support.stack import PROGRAM
+from tests.support.running.stack import PROGRAM
 
 AIM_SECONDS = 15
 # Beside the pulse: the uploads of the other chaos runs, with their repeats, tickets and deletions.

@@ -5,8 +5,8 @@ import json
 import tarfile
 
 from tests.e2e.conftest import migrate, own_services
-from tests.support.databases import execute
 from tests.support.released.record import LINK_KEYS, object_store
+from tests.support.servers.databases import execute
 
 MAKE_ALL_DUE = "UPDATE renditions SET due_at = now() WHERE due_at IS NOT NULL; UPDATE deletions SET due_at = now()"
 

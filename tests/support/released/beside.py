@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from tests.support.pictures import photo_jpeg
-from tests.support.programs import missing
+from tests.support.files.pictures import photo_jpeg
 from tests.support.released import LAST_RELEASE_VERSION
 from tests.support.released.record import install
+from tests.support.servers.programs import missing
 
 PHOTO = photo_jpeg(96, 64)
 VERSION = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text())["project"]["version"]

@@ -18,7 +18,7 @@ from fastapi.routing import iter_route_contexts
 from prometheus_client import REGISTRY
 
 import cli.main
-from cli.embedded.settings import embedded_settings
+from cli.one_process.settings import embedded_settings
 from common.wiring import open_dev_issuer, open_ports
 from gateway.app import create_app
 

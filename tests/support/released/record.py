@@ -24,11 +24,11 @@ from minio import Minio
 
 from common.config.settings import load
 from tests.e2e.conftest import own_services
-from tests.support.credited_files import saved, xmp
-from tests.support.pictures import photo_jpeg
-from tests.support.programs import service_program
+from tests.support.files.credited_files import saved, xmp
+from tests.support.files.pictures import photo_jpeg
 from tests.support.released.own_pillow import pillow_of
-from tests.support.stack import Process, Stack
+from tests.support.running.stack import Process, Stack
+from tests.support.servers.programs import service_program
 
 RECORDS = Path(__file__).parents[2] / "data/released"
 OFFER = Path(__file__).with_name("offer.py")

@@ -6,7 +6,7 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import Any
 
-from tests.support.pictures import chunk, photo_jpeg, photo_png
+from tests.support.files.pictures import chunk, photo_jpeg, photo_png
 from tests.support.same_answers.scene import NotPossible, Scene
 from tests.support.same_answers.service import Service
 

@@ -59,12 +59,12 @@ class OrderedWorker:
 
 
 def main():
-    import cli.embedded.one_process
+    import cli.one_process.service
     import worker.app
 
     assert worker.app.__file__.startswith(os.environ["PYTHONPATH"].split(os.pathsep)[0]), worker.app.__file__
-    ordered = OrderedWorker(cli.embedded.one_process.create_app, worker.app.dispatch_due)
-    cli.embedded.one_process.create_app = ordered.keep_app
+    ordered = OrderedWorker(cli.one_process.service.create_app, worker.app.dispatch_due)
+    cli.one_process.service.create_app = ordered.keep_app
     worker.app.dispatch_due = ordered.keep_dispatch
     worker.app.consume = ordered.consume
     cli.start()

@@ -8,10 +8,10 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from tests.support.databases import sqlite_database
 from tests.support.polling import wait_until
-from tests.support.sockets import free_port
-from tests.support.stack import OneServer, _store_key
+from tests.support.running.stack import OneServer, _store_key
+from tests.support.servers.databases import sqlite_database
+from tests.support.servers.sockets import free_port
 
 THIS_CODE = Path(__file__).parents[3]
 NEVER = "86400"

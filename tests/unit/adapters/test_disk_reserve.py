@@ -6,16 +6,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.embedded.settings import folder_settings
+from cli.one_process.settings import folder_settings
 from common.adapters import disk_reserve
 from common.adapters.disk_reserve import AMPLE_BYTES, RESERVE_BYTES, RESULTS_BYTES, ReservingBlobStore
 from common.adapters.files.store import FileBlobStore
 from common.errors import Full
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
-from tests.support.gateway import running
-from tests.support.links import signed
-from tests.support.sources import CAT, shop
+from tests.support.api.gateway import running
+from tests.support.api.links import signed
+from tests.support.by_path.sources import CAT, shop
 
 DATABASE_BYTES = 5000
 FOR_UPLOADS = RESERVE_BYTES + RESULTS_BYTES + DATABASE_BYTES

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from cli.embedded.settings import folder_settings
+from cli.one_process.settings import folder_settings
 from common.wiring import migrate, open_ports
 
 

@@ -8,8 +8,8 @@ import asyncio
 import pytest
 
 from gateway.admission.meters import DEMAND_SECONDS
-from tests.support.simulated_service import Service
 from tests.support.virtual_time import in_virtual_time, now
+from tests.support.worlds.simulated_service import Service
 
 
 def accounts(count):

@@ -6,8 +6,8 @@ import random
 import pytest
 
 from common.errors import Unavailable
-from tests.support.simulated_service import Service
 from tests.support.virtual_time import in_virtual_time
+from tests.support.worlds.simulated_service import Service
 
 
 @pytest.mark.parametrize(("connections", "seconds"), [(8, 0.7), (32, 0.5), (64, 0.125)])

@@ -19,10 +19,10 @@ from common.ports.blob_store import Bucket
 from gateway.http import zip_stream
 from gateway.http.zip_stream import ZipEntry, zip_chunks, zip_size
 from gateway.images.fetch_content import PART_BYTES
-from tests.support.archives import ARCHIVES, ask, files_in, url_of
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
-from tests.support.overlaps import Overlaps, let_others_run
-from tests.support.stored_rows import set_image_columns
+from tests.support.api.archives import ARCHIVES, ask, files_in, url_of
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
+from tests.support.rows.stored_rows import set_image_columns
+from tests.support.worlds.overlaps import Overlaps, let_others_run
 
 
 async def test_a_folder_downloads_without_a_token_and_its_secret_is_not_logged(world):

@@ -25,9 +25,9 @@ from gateway.app import create_app
 from gateway.problems import METHODS
 from gateway.tickets.routes.direct_uploads import UPLOADS
 from gateway.tickets.routes.tickets import TICKETS
-from tests.support.fakes import FakeRenderer
-from tests.support.gateway import ADMIN, ALICE, BOB, RESULT, World, running, slug
-from tests.support.operations import OPEN, guarded
+from tests.support.api.gateway import ADMIN, ALICE, BOB, RESULT, World, running, slug
+from tests.support.api.operations import OPEN, guarded
+from tests.support.worlds.fakes import FakeRenderer
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

@@ -18,12 +18,12 @@ from common.domain.accounts.principal import Principal, Role
 from common.domain.ids import uuid7
 from common.domain.sources.cloudinary import API_PREFIX
 from common.errors import Unauthorized, Unavailable
-from tests.support.event_streams import stream
-from tests.support.gateway import ALICE, running, slug
-from tests.support.memory_stores import MemoryStores
-from tests.support.operations import OPEN
-from tests.support.spies import spy_on
+from tests.support.api.event_streams import stream
+from tests.support.api.gateway import ALICE, running, slug
+from tests.support.api.operations import OPEN
+from tests.support.rows.memory_stores import MemoryStores
 from tests.support.virtual_time import in_virtual_time, now
+from tests.support.worlds.spies import spy_on
 
 USAGE = "/api/v1/usage"
 IMAGE = "/api/v1/images/{id}"

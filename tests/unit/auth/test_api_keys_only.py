@@ -8,8 +8,8 @@ from common.config.settings import load
 from common.errors import Unauthorized, WrongConfiguration
 from common.wiring import open_ports
 from gateway.app import create_app
-from tests.support.commands import run_command
-from tests.support.gateway import World, unavailable
+from tests.support.api.gateway import World, unavailable
+from tests.support.running.commands import run_command
 
 
 @pytest.mark.slow

@@ -11,8 +11,8 @@ import pytest
 import respx
 
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
-from tests.support.gateway import World, running, slug
-from tests.support.minting import CLIENT, ISSUER, NOW, RSA_KEY, jwks, rsa_jwk, with_claims, with_header
+from tests.support.access.minting import CLIENT, ISSUER, NOW, RSA_KEY, jwks, rsa_jwk, with_claims, with_header
+from tests.support.api.gateway import World, running, slug
 
 JWKS_URL = f"{ISSUER}/protocol/openid-connect/certs"
 

@@ -15,7 +15,7 @@ from common.adapters.dev_issuer import DevIssuer
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.errors import Unauthorized
 from gateway.pages.dev_issuer import router
-from tests.support.gateway import running
+from tests.support.api.gateway import running
 
 ORIGIN = "http://localhost:3000"
 REALM = f"{ORIGIN}/realms/ImageProcessor"

@@ -13,8 +13,8 @@ import trustme
 from common.adapters.keycloak import RemoteJwks
 from common.errors import Unavailable
 from common.observability.telemetry import JWKS_FETCHES
-from tests.support.key_sets import NEW, OLD, FakeClock
-from tests.support.minting import ISSUER, OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
+from tests.support.access.key_sets import NEW, OLD, FakeClock
+from tests.support.access.minting import ISSUER, OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
 from tests.support.virtual_time import in_virtual_time
 
 URL = f"{ISSUER}/protocol/openid-connect/certs"

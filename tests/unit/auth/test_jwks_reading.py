@@ -3,7 +3,7 @@
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from common.adapters.keycloak.key_set import read_jwks
-from tests.support.minting import RSA_KEY, b64, jwks, number, rsa_jwk
+from tests.support.access.minting import RSA_KEY, b64, jwks, number, rsa_jwk
 
 
 def test_only_usable_signing_keys_are_kept() -> None:

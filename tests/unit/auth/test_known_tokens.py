@@ -17,7 +17,7 @@ from common.adapters.keycloak import KeycloakTokenVerifier, tokens
 from common.adapters.keycloak.key_set import read_jwks
 from common.domain.accounts.principal import Principal
 from common.errors import Unauthorized
-from tests.support.minting import (
+from tests.support.access.minting import (
     CLIENT,
     ISSUER,
     NOW,

@@ -13,8 +13,8 @@ from common.domain.accounts.principal import COMMAND, Principal
 from common.ports.audit_log import AuditFilter
 from common.usecases.record_action import record_image_action
 from gateway.accounts.remember_names import NameRecorder
-from tests.support.builders import image
-from tests.support.memory_stores import MemoryStores
+from tests.support.rows.builders import image
+from tests.support.rows.memory_stores import MemoryStores
 
 ANN = Principal(subject="a", name="Ann")
 

@@ -7,7 +7,7 @@ import pytest
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.domain.accounts.payer import ANY_VISITOR, Party, Payer
 from common.errors import Unauthorized
-from tests.support.token_table import CLIENT, ISSUER, KEYS, NOW, FixedKeys, with_claims
+from tests.support.access.token_table import CLIENT, ISSUER, KEYS, NOW, FixedKeys, with_claims
 
 
 async def owner(claim, claims):

@@ -15,9 +15,9 @@ from common.adapters.keycloak import RemoteJwks
 from common.adapters.oidc import DISCOVERY, DiscoveredJwks, OidcTokenVerifier
 from common.errors import Unavailable
 from common.observability.telemetry import JWKS_KEYS
-from tests.support.fake_issuer_keys import FakeIssuerKeyStore
-from tests.support.minting import OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
-from tests.support.oidc_issuer import API, mint
+from tests.support.access.fake_issuer_keys import FakeIssuerKeyStore
+from tests.support.access.minting import OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
+from tests.support.access.oidc_issuer import API, mint
 from tests.support.virtual_time import in_virtual_time, now
 
 ISSUER = "http://localhost/issuer"

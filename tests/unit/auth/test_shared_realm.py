@@ -8,12 +8,11 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from structlog.testing import capture_logs
 
-from cli.embedded.settings import embedded_settings
+from cli.one_process.settings import embedded_settings
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.adapters.keycloak.key_set import read_jwks
 from common.errors import Unauthorized
-from tests.support.gateway import running, slug
-from tests.support.minting import (
+from tests.support.access.minting import (
     CLIENT,
     HASHES,
     ISSUER,
@@ -28,7 +27,8 @@ from tests.support.minting import (
     raw_token,
     with_claims,
 )
-from tests.support.token_table import KEYS, NO_SUBJECT, FixedKeys, verifier_of_the_table
+from tests.support.access.token_table import KEYS, NO_SUBJECT, FixedKeys, verifier_of_the_table
+from tests.support.api.gateway import running, slug
 
 USAGE = "/api/v1/usage"
 SHARED = {"oidc_admin_role": "images-admin", "oidc_required_role": "images"}

@@ -8,8 +8,8 @@ import pytest
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.domain.accounts.principal import Principal
 from common.errors import Unauthorized
-from tests.support.minting import SUBJECT, with_claims
-from tests.support.token_table import GOOD, NOT_A_JWT, REFUSED, TOO_LARGE, verifier_of_the_table
+from tests.support.access.minting import SUBJECT, with_claims
+from tests.support.access.token_table import GOOD, NOT_A_JWT, REFUSED, TOO_LARGE, verifier_of_the_table
 
 # What HTTP does not bring as far as the verifier.
 UNSENDABLE = {

@@ -17,9 +17,9 @@ from common.domain.processings.processing import parse
 from common.formats import Limits
 from gateway.images.add_rendition import RenditionPolicy, add_named_rendition
 from gateway.images.delete_image import delete_image
-from tests.support.builders import image
-from tests.support.databases import opened, sqlite_database
-from tests.support.world import ALICE, BOB, STALE, World
+from tests.support.rows.builders import image
+from tests.support.servers.databases import opened, sqlite_database
+from tests.support.worlds.world import ALICE, BOB, STALE, World
 
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=3, max_stored_bytes=None, stale_after=STALE)
 

@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 
 from cli.main import app
 from common.domain.accounts.audit import hash_filename
-from tests.support.audit_entries import an_entry
-from tests.support.data_folders import DataFolder
+from tests.support.rows.audit_entries import an_entry
+from tests.support.rows.data_folders import DataFolder
 
 OLD = an_entry(at=datetime(2026, 1, 1, tzinfo=UTC), actor="user:[red]\x1b[2J\n\x9b", account="team", target=None)
 NEW = an_entry(filename_hash=hash_filename("9\u202fAM.png"))

@@ -7,8 +7,8 @@ import pytest
 from typer.testing import CliRunner
 
 from cli.main import app
-from tests.support.data_folders import DataFolder
-from tests.support.image_stores import added
+from tests.support.rows.data_folders import DataFolder
+from tests.support.rows.image_stores import added
 
 
 @pytest.fixture

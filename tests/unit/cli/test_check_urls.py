@@ -11,7 +11,7 @@ from cli.moving.check_urls import command
 from cli.moving.check_urls.access_log import LONGEST_LINE, LogEntry, requests_in
 from cli.moving.check_urls.recognise import recognised
 from common.config.settings import Settings
-from tests.support.commands import run_command
+from tests.support.running.commands import run_command
 
 # The vectors of the three services. Their keys are in KEYS.
 IMGPROXY = "/yNZ_4mMWV9m-ZTsZehnTUuRQCfFL93D5m_ZURuhVRRA/rs:fit:100/aHR0cDovLzEyNy4wLjAuMTo0MTIwMC93aWRlLmpwZw"

@@ -16,7 +16,7 @@ from cli.server.doctor.examine_issuer import examine_issuer
 from cli.server.doctor.examine_network import examine_public_store
 from cli.server.doctor.finding import Grade
 from common.config.settings import Settings
-from tests.support.world import World
+from tests.support.worlds.world import World
 
 SETTINGS = Settings(_env_file=None, keycloak_url="http://keycloak:8080")
 DISCOVERY = f"{SETTINGS.issuer}/.well-known/openid-configuration"

@@ -18,8 +18,8 @@ from common.domain.diagnosis import Diagnosis
 from common.domain.images.rendition import ImageStatus
 from common.errors import FolderNotMigrated, Full, NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
-from tests.support.stored_rows import take_out
-from tests.support.world import World
+from tests.support.rows.stored_rows import take_out
+from tests.support.worlds.world import World
 
 Break = Callable[[World, pytest.MonkeyPatch], None]
 

@@ -10,7 +10,7 @@ from cli.server.doctor.finding import Grade
 from common.domain.sources.source import Source
 from common.errors import OriginFailed, OriginRefused
 from common.ports.origin import NO_SUCH_FILE
-from tests.support.origins import FakeOrigin
+from tests.support.by_path.origins import FakeOrigin
 
 NO_COPIES = AsyncMock(sample_copies=AsyncMock(return_value=[]))
 

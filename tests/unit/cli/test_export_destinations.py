@@ -4,8 +4,8 @@ import pytest
 
 from cli.moving.export.bucket_destination import BucketDestination
 from cli.moving.export.destinations import FolderDestination
-from cli.moving.importing.bucket_source import S3Folder
-from tests.support.fakes import FakeBlobStore
+from cli.moving.importing.sources.bucket_source import S3Folder
+from tests.support.worlds.fakes import FakeBlobStore
 
 
 def bucket(folder):

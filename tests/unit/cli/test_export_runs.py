@@ -17,8 +17,8 @@ from cli.messages import WrongUsage
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.command import Selection, _export
 from cli.moving.export.destinations import FolderDestination
-from cli.moving.importing.manifest import EARLIER, MANIFEST, Exported, FilesInFolder
-from cli.moving.importing.report import Tally
+from cli.moving.importing.exports.manifest import EARLIER, MANIFEST, Exported, FilesInFolder
+from cli.moving.importing.reporting.report import Tally
 from image_processor_client import Refused, Unreachable
 
 

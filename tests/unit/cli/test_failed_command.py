@@ -11,8 +11,8 @@ import pytest
 
 from cli.pictures.failed.format_jobs import count_phrase, to_json, to_row
 from common.domain.images.rendition import Failure, FailureCode
-from tests.support.builders import failed_image, rendition_of
-from tests.support.failed_images import failed
+from tests.support.rows.builders import failed_image, rendition_of
+from tests.support.rows.failed_images import failed
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import pytest
 import typer
 
 from cli.api.session import EXIT_STOPPED, found_service
-from cli.embedded.settings import embedded_settings, locking_data_folder
+from cli.one_process.settings import embedded_settings, locking_data_folder
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
 
 

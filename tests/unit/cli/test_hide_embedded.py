@@ -14,7 +14,7 @@ from common.formats.check_upload import read_header
 from common.formats.exif import is_adobe_rgb
 from common.formats.png import chunk_of
 from common.formats.webp import riff_chunk
-from tests.support.pdf_files import page, pdf
+from tests.support.files.pdf_files import page, pdf
 
 SECRET = b"the old picture"
 IMAGE = {"id": "1", "sha256": "0", "renditions": {}}

@@ -7,8 +7,8 @@ from cli.pictures.hide.redacted import RedactedPicture
 from cli.pictures.hide.replacement import Replacement
 from cli.pictures.hide.step_edit import StepEdit
 from image_processor_client import AsyncClient
-from tests.support.gateway import ALICE, PICTURE
-from tests.support.pictures import photo_jpeg
+from tests.support.api.gateway import ALICE, PICTURE
+from tests.support.files.pictures import photo_jpeg
 
 OLD_AREA = "redact:10x10+0+0"
 NEW_AREA = "redact:5x5+20+20"

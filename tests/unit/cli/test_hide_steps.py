@@ -6,7 +6,7 @@ import pytest
 
 from cli.messages import RequestFailed
 from cli.pictures.hide.step_edit import StepEdit
-from tests.support.commands import run_command
+from tests.support.running.commands import run_command
 
 IMAGE = {"id": "one", "content_type": "image/png", "width": 40, "height": 30}
 

@@ -8,10 +8,10 @@ import random
 import pytest
 
 from cli.messages import WrongUsage
-from cli.moving.importing import cloudinary
-from cli.moving.importing.columns import ListOptions
 from cli.moving.importing.entry import Entry
-from cli.moving.importing.url_lists import read_list
+from cli.moving.importing.lists import cloudinary
+from cli.moving.importing.lists.columns import ListOptions
+from cli.moving.importing.lists.url_lists import read_list
 from common.domain.images.label_checks import checked_metadata, checked_tags
 
 FILES = "http://127.0.0.1:1/demo/image/upload/v17"

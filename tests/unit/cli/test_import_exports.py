@@ -6,8 +6,8 @@ import random
 import pytest
 
 from cli.messages import WrongUsage
-from cli.moving.importing.columns import ListOptions
-from cli.moving.importing.url_lists import read_list
+from cli.moving.importing.lists.columns import ListOptions
+from cli.moving.importing.lists.url_lists import read_list
 
 CDN = "https://cdn.example/s/files/1"
 UPLOADS = "https://shop.example/wp-content/uploads"

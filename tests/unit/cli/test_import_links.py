@@ -8,12 +8,12 @@ from urllib.parse import unquote
 import pytest
 
 from cli.moving.importing.entry import Entry
-from cli.moving.importing.fingerprints import Fingerprints
 from cli.moving.importing.importer import Importer
 from cli.moving.importing.options import ImportOptions
-from cli.moving.importing.report import ImportReport
+from cli.moving.importing.reporting.report import ImportReport
+from cli.moving.importing.storing.fingerprints import Fingerprints
 from image_processor_client import AsyncClient
-from tests.support.gateway import PICTURE
+from tests.support.api.gateway import PICTURE
 
 AREA = "redact:10x10+0+0"
 OTHER_AREA = "redact:5x5+12+12"

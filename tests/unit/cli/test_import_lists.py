@@ -11,11 +11,11 @@ from datetime import UTC, datetime
 import pytest
 
 from cli.messages import WrongUsage
-from cli.moving.importing.cells import column_name
-from cli.moving.importing.columns import ListOptions
 from cli.moving.importing.entry import Entry
-from cli.moving.importing.report import FileOutcome, ImportReport
-from cli.moving.importing.url_lists import read_list
+from cli.moving.importing.lists.cells import column_name
+from cli.moving.importing.lists.columns import ListOptions
+from cli.moving.importing.lists.url_lists import read_list
+from cli.moving.importing.reporting.report import FileOutcome, ImportReport
 from common.formats import Format
 
 A = "https://shop.example/w_1,h_2/%C3%96l.jpg"
@@ -193,7 +193,7 @@ def test_the_work_grows_with_the_columns_not_with_their_square(read, monkeypatch
             sys.setprofile(None)
         return made["call"]
 
-    monkeypatch.setattr("cli.moving.importing.headers.column_name", lambda cell: Name(column_name(cell)))
+    monkeypatch.setattr("cli.moving.importing.lists.headers.column_name", lambda cell: Name(column_name(cell)))
     assert calls(400) < 5 * calls(100)
 
 

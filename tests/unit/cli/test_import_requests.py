@@ -8,14 +8,14 @@ from uuid import UUID
 
 import pytest
 
-from cli.moving.importing.columns import ListOptions
-from cli.moving.importing.fingerprints import Fingerprints
+from cli.moving.importing.exports.manifest import MANIFEST
 from cli.moving.importing.importer import Importer
-from cli.moving.importing.inputs import open_source
-from cli.moving.importing.manifest import MANIFEST
+from cli.moving.importing.lists.columns import ListOptions
 from cli.moving.importing.options import ImportOptions
+from cli.moving.importing.sources.inputs import open_source
+from cli.moving.importing.storing.fingerprints import Fingerprints
 from image_processor_client import AsyncClient
-from tests.support.gateway import PICTURE
+from tests.support.api.gateway import PICTURE
 
 FILES = 120
 

@@ -5,11 +5,11 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from cli.moving.importing.entry import Entry
-from cli.moving.importing.fingerprints import Fingerprints
 from cli.moving.importing.importer import Importer
 from cli.moving.importing.options import ImportOptions
+from cli.moving.importing.storing.fingerprints import Fingerprints
 from image_processor_client import AsyncClient
-from tests.support.gateway import PICTURE
+from tests.support.api.gateway import PICTURE
 
 
 @pytest.mark.parametrize("is_race", [False, True])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cli.moving.importing.signed_urls import without_signature
+from cli.moving.importing.sources.signed_urls import without_signature
 
 
 def changes(template):

@@ -5,14 +5,14 @@ from unittest.mock import Mock
 import httpx
 import pytest
 
-from cli.moving.importing import url_source
-from cli.moving.importing.columns import ListOptions
-from cli.moving.importing.fingerprints import Fingerprints
 from cli.moving.importing.importer import Importer
+from cli.moving.importing.lists.columns import ListOptions
 from cli.moving.importing.options import ImportOptions
+from cli.moving.importing.sources import url_source
+from cli.moving.importing.storing.fingerprints import Fingerprints
 from cli.moving.push.send_files import UPLOADS_AT_ONCE
 from image_processor_client import AsyncClient
-from tests.support.gateway import PICTURE
+from tests.support.api.gateway import PICTURE
 
 SITE = "http://127.0.0.1:1"
 

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from tests.support.builders import several
-from tests.support.commands import run_command
-from tests.support.data_folders import DataFolder
-from tests.support.image_stores import FAILURE, HOUR
+from tests.support.rows.builders import several
+from tests.support.rows.data_folders import DataFolder
+from tests.support.rows.image_stores import FAILURE, HOUR
+from tests.support.running.commands import run_command
 
 LABELS = {"key": "shop/cat.jpg", "tags": ["cats", "sale"]}
 

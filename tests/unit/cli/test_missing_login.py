@@ -3,7 +3,7 @@
 import httpx
 import pytest
 
-from tests.support.commands import run_command
+from tests.support.running.commands import run_command
 
 URL = "http://localhost:3000"
 

@@ -8,7 +8,7 @@ import pytest
 from cli.messages import RequestFailed
 from cli.server import face_models
 from common.runtime.face_models import are_installed
-from tests.support.face_models import CONTENTS, put_models, use_small_models, wheel_with
+from tests.support.imaging.face_models import CONTENTS, put_models, use_small_models, wheel_with
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 from cli.moving.push.report import PushReport
 from cli.moving.push.send_files import PushOptions, push
 from image_processor_client import AsyncClient
-from tests.support.gateway import ALICE, PICTURE
+from tests.support.api.gateway import ALICE, PICTURE
 
 EMBARGO = "2090-01-01T00:00:00Z"
 

@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cli.moving.importing.bucket_source import S3Folder
-from cli.moving.importing.folder_source import LocalFolder
-from cli.moving.importing.manifest import MANIFEST, Exported, FilesInFolder, Line
+from cli.moving.importing.exports.manifest import MANIFEST, Exported, FilesInFolder, Line
+from cli.moving.importing.sources.bucket_source import S3Folder
+from cli.moving.importing.sources.folder_source import LocalFolder
 from cli.moving.push.find_files import find, is_picture
 from cli.moving.push.report import PushReport
 from cli.moving.push.send_files import PushOptions, push

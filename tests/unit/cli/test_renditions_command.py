@@ -9,8 +9,8 @@ import pytest
 
 from cli.main import main
 from common.ports.blob_store import Bucket
-from tests.support.builders import image
-from tests.support.databases import opened, sqlite_database
+from tests.support.rows.builders import image
+from tests.support.servers.databases import opened, sqlite_database
 
 HOUR = timedelta(hours=1)
 

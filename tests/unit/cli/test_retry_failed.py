@@ -16,9 +16,9 @@ from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.jobs.report import Tally
 from common.errors import PictureRefused
 from common.ports import Ports
-from tests.support.caches import known
-from tests.support.failed_images import retry_failed
-from tests.support.world import ALICE, BOB, DISPATCH, World
+from tests.support.rows.caches import known
+from tests.support.rows.failed_images import retry_failed
+from tests.support.worlds.world import ALICE, BOB, DISPATCH, World
 from worker.jobs.dispatch_due import dispatch_due
 
 

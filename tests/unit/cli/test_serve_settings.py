@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 from structlog.testing import capture_logs
 
-from cli.embedded.settings import folder_settings
+from cli.one_process.settings import folder_settings
 from cli.server import serve
 from common.adapters.sql.connections.sqlite_files import revision_of, save_rollback_file
 from common.config.links import DEVELOPMENT_LINK_KEY

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from cli.embedded.example_url import how_to_see
-from cli.embedded.settings import embedded_settings
-from cli.embedded.source_options import with_sample_source, with_trial_sources
+from cli.one_process.example_url import how_to_see
+from cli.one_process.settings import embedded_settings
+from cli.one_process.source_options import with_sample_source, with_trial_sources
 from cli.server.standalone import start_message
 from common.errors import WrongConfiguration
 from tests.support.settings import (

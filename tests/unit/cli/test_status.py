@@ -9,11 +9,11 @@ from typer.testing import CliRunner
 
 from cli.main import app
 from common.adapters.memory import MemoryQueue
-from tests.support.commands import run_command
-from tests.support.databases import opened, sqlite_database
-from tests.support.gateway import unavailable
-from tests.support.image_stores import failed, queued
-from tests.support.reports import a_report, ago
+from tests.support.api.gateway import unavailable
+from tests.support.rows.image_stores import failed, queued
+from tests.support.rows.reports import a_report, ago
+from tests.support.running.commands import run_command
+from tests.support.servers.databases import opened, sqlite_database
 
 
 def test_status_shows_workers_and_failures(tmp_path):

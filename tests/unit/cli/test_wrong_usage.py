@@ -6,7 +6,7 @@ import pytest
 from cli.messages import WrongUsage
 from cli.moving.push.command import requested_renditions
 from cli.moving.push.notes import open_notes
-from tests.support.commands import run_command
+from tests.support.running.commands import run_command
 
 
 @pytest.fixture(autouse=True)

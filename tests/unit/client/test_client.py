@@ -34,7 +34,7 @@ from image_processor_client import (
     resources,
     watermark,
 )
-from tests.support.clients import Either, either
+from tests.support.api.clients import Either, either
 
 URL = "http://service"
 LOGIN = Password("user", "secret")

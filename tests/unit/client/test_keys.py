@@ -7,7 +7,7 @@ from cli.api.api_client import choose_login
 from cli.messages import WrongUsage
 from common.config.settings import Settings
 from image_processor_client import ApiKey, AsyncClient, Client, ClientCredentials, ImageProcessorError, Password
-from tests.support.clients import either
+from tests.support.api.clients import either
 
 URL = "http://service"
 KEY = "ipk_given"

@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 from image_processor_client import AsyncClient, Client, Refused, Unreachable
-from tests.support.clients import either
+from tests.support.api.clients import either
 
 FORM = ["images"]
 DIRECT = ["uploads", "file", "complete"]

@@ -11,7 +11,7 @@ import pytest
 
 from image_processor_client import AsyncClient, Client, NotFinished, Password, Unreachable
 from image_processor_client.turns import ThreadTurns
-from tests.support.clients import either
+from tests.support.api.clients import either
 
 URL = "http://service"
 

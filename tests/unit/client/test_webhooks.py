@@ -6,7 +6,7 @@ import pytest
 from standardwebhooks import Webhook
 
 from image_processor_client import InvalidWebhook, sign_webhook, verify_webhook
-from tests.support.webhooks import SECRET
+from tests.support.api.webhooks import SECRET
 
 BODY = (
     b'{"id": "e1", "type": "image.completed", "timestamp": '

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.support.fake_cloud import API, BLUE, LOGIN, A, cloud, refusal, signed
-from tests.support.fake_cloud import same_second as same_second
+from tests.support.api.fake_cloud import API, BLUE, LOGIN, A, cloud, refusal, signed
+from tests.support.api.fake_cloud import same_second as same_second
 
 START = "2090-01-31T17:00:00Z"
 END = "2091-01-31T17:00:00Z"

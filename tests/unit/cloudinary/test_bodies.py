@@ -10,8 +10,8 @@ import httpx
 import pytest
 
 from gateway.cloudinary.routes import data_uri
-from tests.support.fake_cloud import API, RED, cloud, refusal, signed
-from tests.support.pictures import photo_png
+from tests.support.api.fake_cloud import API, RED, cloud, refusal, signed
+from tests.support.files.pictures import photo_png
 
 UPLOAD = f"{API}/image/upload"
 VISITOR = {"upload_preset": "visitors"}

@@ -10,8 +10,7 @@ import pytest
 
 from gateway.cloudinary import upload_picture
 from gateway.state import Gateway
-from tests.support.disturbed import Failing
-from tests.support.fake_cloud import (
+from tests.support.api.fake_cloud import (
     BLUE,
     A,
     B,
@@ -19,6 +18,7 @@ from tests.support.fake_cloud import (
     same_second,  # noqa: F401 - a fixture
     signed,
 )
+from tests.support.worlds.disturbed import Failing
 
 # Each request, and what the URLs of a and b show after it.
 CALLS = {

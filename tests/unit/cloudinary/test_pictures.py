@@ -5,7 +5,7 @@ from unittest.mock import patch
 import pytest
 
 from gateway.cloudinary import manage_pictures
-from tests.support.fake_cloud import (
+from tests.support.api.fake_cloud import (
     API,
     BLUE,
     LOGIN,
@@ -17,9 +17,9 @@ from tests.support.fake_cloud import (
     same_second,  # noqa: F401 - a fixture
     signed,
 )
-from tests.support.gateway import ALICE
-from tests.support.overlaps import Overlaps
-from tests.support.pictures import photo_png
+from tests.support.api.gateway import ALICE
+from tests.support.files.pictures import photo_png
+from tests.support.worlds.overlaps import Overlaps
 
 pytestmark = pytest.mark.usefixtures("same_second")
 RESOURCES = f"{API}/resources/image/upload"

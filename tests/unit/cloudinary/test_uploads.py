@@ -21,11 +21,11 @@ from common.ports.web_client import Download
 from common.usecases.retry_jobs import retry_page
 from gateway.cloudinary import transform_file, upload_picture
 from gateway.jobs.cancel_jobs import cancel_page
-from tests.support.fake_cloud import API, BLUE, RED, SECRET, SVG, cloud, refusal, signed
-from tests.support.fake_cloud import same_second as same_second
-from tests.support.gateway import unavailable
-from tests.support.origins import FakeOrigin
-from tests.support.pictures import coloured_pdf, photo_jpeg, png
+from tests.support.api.fake_cloud import API, BLUE, RED, SECRET, SVG, cloud, refusal, signed
+from tests.support.api.fake_cloud import same_second as same_second
+from tests.support.api.gateway import unavailable
+from tests.support.by_path.origins import FakeOrigin
+from tests.support.files.pictures import coloured_pdf, photo_jpeg, png
 from tests.support.polling import eventually
 
 DAMAGED = photo_jpeg(640, 480)[:8000] + b"\xff\xd9"

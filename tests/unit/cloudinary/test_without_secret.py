@@ -18,9 +18,9 @@ from common.domain.accounts.payer import Party, Payer
 from common.domain.processings.processing import parse
 from common.domain.sources.cloudinary import API_PREFIX, Cloud, is_free
 from gateway.cloudinary.anonymous_limits import MIN_COUNTED_BYTES
-from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, SVG, cloud, refusal, signed
-from tests.support.gateway import running
-from tests.support.pictures import coloured_pdf, photo_jpeg
+from tests.support.api.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, SVG, cloud, refusal, signed
+from tests.support.api.gateway import running
+from tests.support.files.pictures import coloured_pdf, photo_jpeg
 
 VISITOR = {"upload_preset": "visitors"}
 

@@ -8,8 +8,8 @@ from uuid import UUID
 import pytest
 import yaml
 
-from cli.embedded.settings import embedded_settings
 from cli.main import main
+from cli.one_process.settings import embedded_settings
 from common.config.settings import SECRETS, Settings, load
 from common.errors import WrongConfiguration
 from tests.support.settings import ROOT

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from common.adapters.render_calls.queue import FILE_BUDGET_BYTES
-from tests.support.manifests import ROOT, composed
+from tests.support.deployment.manifests import ROOT, composed
 
 PRODUCTION = dict(composed("docker-compose.prod.yml"))
 FILES = sorted(str(path.relative_to(ROOT)) for path in (*ROOT.glob("docker-compose*.yml"), *ROOT.glob("compose/*.yml")))

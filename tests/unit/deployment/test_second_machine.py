@@ -6,7 +6,7 @@ tests/compose runs both.
 import pytest
 
 from compose import workers_env
-from tests.support.manifests import ROOT, composed
+from tests.support.deployment.manifests import ROOT, composed
 from tests.support.settings import empty_folder as empty_folder
 
 

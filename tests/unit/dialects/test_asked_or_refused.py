@@ -6,7 +6,7 @@ from common.dialects import Original
 from common.dialects.ignored_names import ignored_names
 from common.errors import InvalidParameter, SignatureNeeded
 from common.formats import Format
-from tests.support.dialect_requests import SMALL, request, steps
+from tests.support.by_path.dialect_requests import SMALL, request, steps
 
 
 def size(dialect, options, original=SMALL, **fields):

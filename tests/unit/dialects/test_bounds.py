@@ -13,7 +13,7 @@ from common.domain.processings.processing import parse
 from common.domain.steps import Resize
 from common.errors import InvalidLink
 from common.formats import Format
-from tests.support.processings import final_size, random_steps
+from tests.support.imaging.processings import final_size, random_steps
 
 SMALL = Original(Format.PNG, (300, 200))
 LARGE = Original(Format.PNG, (3000, 2000))

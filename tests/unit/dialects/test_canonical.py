@@ -10,7 +10,7 @@ from common.dialects.canonical import canonical
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format
-from tests.support.processings import final_size, random_steps
+from tests.support.imaging.processings import final_size, random_steps
 from worker.imaging.steps.drawing import carried_out
 
 PHOTO = Original(Format.JPEG, (300, 200))

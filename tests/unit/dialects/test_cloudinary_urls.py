@@ -27,9 +27,9 @@ from common.errors import (
     UnsupportedOptions,
 )
 from common.formats import Format
-from tests.support.previews import ask
-from tests.support.rendering import LIMITS
-from tests.support.sources import NEW, OLD, made, shop, shown
+from tests.support.api.previews import ask
+from tests.support.by_path.sources import NEW, OLD, made, shop, shown
+from tests.support.imaging.rendering import LIMITS
 
 PHOTO = Original(Format.JPEG, (1200, 800))
 LOGO = SimpleNamespace(id=UUID(int=1), width=200, height=100)

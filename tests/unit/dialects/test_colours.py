@@ -14,7 +14,7 @@ from common.dialects.unsigned_steps import signed_only
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter
 from common.formats import Format
-from tests.support.source_urls import parsed, signed
+from tests.support.by_path.source_urls import parsed, signed
 
 PNG, JPEG, AVIF = (Original(kind, (300, 200)) for kind in (Format.PNG, Format.JPEG, Format.AVIF))
 NOTHING = "effort:normal"

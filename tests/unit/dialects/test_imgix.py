@@ -14,7 +14,7 @@ from common.dialects.unsigned_sizes import bounded
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
-from tests.support.processings import final_size
+from tests.support.imaging.processings import final_size
 
 PICTURE = Original(Format.PNG, (300, 200), frames=2)
 PRESETS = {

@@ -17,7 +17,7 @@ from common.domain.processings import processing
 from common.domain.processings.size_limits import check_step_sizes
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format, Limits
-from tests.support.rendering import corners, image, is_near
+from tests.support.imaging.rendering import corners, image, is_near
 
 DATA = Path(__file__).parents[2] / "data/dialects"
 WIDE = Original(Format.PNG, (300, 200))

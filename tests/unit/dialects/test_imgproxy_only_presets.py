@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.sources import CAT, NEW, shop, signed, status
+from tests.support.by_path.sources import CAT, NEW, shop, signed, status
 
 ADDRESS = "http://127.0.0.1:9/media/cat.jpg"
 SETTINGS = {"imgproxy_only_presets": True, "imgproxy_presets": "thumb=w:20", "presets": {"small": "resize:20"}}

@@ -16,7 +16,7 @@ from common.dialects.ignored_names import ignored_names
 from common.domain.images.image import Upload
 from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
-from tests.support.sources import DAMAGED, NEW, made, shop, shown
+from tests.support.by_path.sources import DAMAGED, NEW, made, shop, shown
 
 WEB = "http://127.0.0.1:9"
 PHOTO = Original(Format.JPEG, (2000, 1000))

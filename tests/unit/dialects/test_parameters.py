@@ -11,7 +11,7 @@ from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
-from tests.support.source_urls import md5, parsed, signed, source
+from tests.support.by_path.source_urls import md5, parsed, signed, source
 
 PICTURE = Original(Format.PNG, (300, 200))
 NOTHING = "effort:normal"

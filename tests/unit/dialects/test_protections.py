@@ -11,9 +11,9 @@ from common.config.settings import load
 from common.dialects.file_at_url import file_at
 from common.errors import ImageNotFound, InvalidLink, InvalidProcessing, WrongConfiguration
 from common.formats import Format
+from tests.support.by_path.unsigned_urls import KEYS, signed
+from tests.support.by_path.watermark_urls import LOGO, PHOTO
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
-from tests.support.unsigned_urls import KEYS, signed
-from tests.support.watermark_urls import LOGO, PHOTO
 
 WEB = "http://localhost/p/"
 AREA = "redact:100x100+100+100:000000"

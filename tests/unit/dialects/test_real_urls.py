@@ -14,10 +14,10 @@ from cli.moving.check_urls.verdicts import Judge
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.jobs.report import Tally
 from common.usecases.fetch_file import MarkFiles
-from tests.support.fakes import FakeRenderer
-from tests.support.gateway import running
-from tests.support.origins import FakeOrigin
-from tests.support.pictures import jpeg, png
+from tests.support.api.gateway import running
+from tests.support.by_path.origins import FakeOrigin
+from tests.support.files.pictures import jpeg, png
+from tests.support.worlds.fakes import FakeRenderer
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

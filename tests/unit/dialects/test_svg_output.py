@@ -8,9 +8,9 @@ from common.dialects import Original
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter
 from common.formats import Format
-from tests.support.sources import shop
-from tests.support.vector_urls import made
-from tests.support.watermark_urls import LOGO, PHOTO, parser
+from tests.support.by_path.sources import shop
+from tests.support.by_path.vector_urls import made
+from tests.support.by_path.watermark_urls import LOGO, PHOTO, parser
 
 
 @pytest.mark.parametrize(

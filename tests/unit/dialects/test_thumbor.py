@@ -11,7 +11,7 @@ from common.dialects.thumbor import Config, is_valid_signature, parse
 from common.domain.processings import processing
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format
-from tests.support.thumbor import PICTURES, is_same, ours, random_options, summary
+from tests.support.by_path.thumbor import PICTURES, is_same, ours, random_options, summary
 
 KEYED = Config(key=b"key")
 WIDE = Original(Format.PNG, (300, 200))

@@ -4,7 +4,7 @@ import pytest
 
 from common.dialects.ignored_names import ignored_names, ignored_reasons
 from common.errors import InvalidParameter, UnsupportedOptions
-from tests.support.dialect_requests import request, steps
+from tests.support.by_path.dialect_requests import request, steps
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import httpx
 import pytest
 from standardwebhooks import Webhook
 
-from tests.support.webhooks import SECRET
+from tests.support.api.webhooks import SECRET
 
 GUIDE = (Path(__file__).parents[3] / "docs/guides/cdn.md").read_text()
 RECEIVER, FOR_FASTLY = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)

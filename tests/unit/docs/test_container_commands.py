@@ -4,7 +4,7 @@ import re
 
 import yaml
 
-from tests.support.manifests import ROOT
+from tests.support.deployment.manifests import ROOT
 
 PAGES = [page for place in ("*.md", "*/*.md", "*/*/*.md") for page in sorted(ROOT.glob(place))]
 TEXTS = [page.read_text().replace("\\\n", "") for page in PAGES if page.name != "CHANGELOG.md"]

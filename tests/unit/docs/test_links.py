@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.observability import alerts
+from tests.support.deployment.observability import alerts
 
 ROOT = Path(__file__).parents[3]
 _PLACES = (

@@ -10,8 +10,8 @@ from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from common.domain.images.rendition import AskedBy
 from common.usecases.describe_event import describe_event
-from tests.support.builders import rendition_of
-from tests.support.gateway import MOMENT, RESOURCES, World, running
+from tests.support.api.gateway import MOMENT, RESOURCES, World, running
+from tests.support.rows.builders import rendition_of
 
 
 async def described(world: World, event_type: EventType, image_id: UUID, row_id: UUID | None = None) -> dict[str, Any]:

@@ -19,8 +19,8 @@ from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from gateway.admission import Limit, Shares
 from gateway.events.read_events import PAGE_EVENTS, SHORTEST_PAUSE_SECONDS
-from tests.support.event_streams import EVENTS, stream
-from tests.support.gateway import ADMIN, ALICE, BOB, World, slug, unavailable
+from tests.support.api.event_streams import EVENTS, stream
+from tests.support.api.gateway import ADMIN, ALICE, BOB, World, slug, unavailable
 from tests.support.virtual_time import in_virtual_time, now
 
 JSON = {"Accept": "application/json"}

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from common.errors import TooLarge, UnsupportedMedia
-from tests.support.hostile_files import bmp, bmp_bomb
+from tests.support.files.hostile_files import bmp, bmp_bomb
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data"

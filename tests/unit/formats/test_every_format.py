@@ -18,7 +18,7 @@ from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from common.formats.header import Header
-from tests.support.hostile_files import (
+from tests.support.files.hostile_files import (
     UPLOAD,
     avif_of_many_transparencies,
     bmp,
@@ -32,7 +32,7 @@ from tests.support.hostile_files import (
     webp,
     webp_canvas,
 )
-from tests.support.pictures import (
+from tests.support.files.pictures import (
     PNG_SIGNATURE,
     chunk,
     exif_block,

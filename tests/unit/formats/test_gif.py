@@ -6,7 +6,7 @@ import pytest
 
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
-from tests.support.hostile_files import gif, gif_bomb, gif_frame
+from tests.support.files.hostile_files import gif, gif_bomb, gif_frame
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "inspection"

@@ -13,8 +13,8 @@ from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from common.formats.header import Header
-from tests.support.mutations import mutated
-from tests.support.seeds import seeds
+from tests.support.files.mutations import mutated
+from tests.support.files.seeds import seeds
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.opening import open_picture
 

@@ -11,9 +11,9 @@ from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.heif import read_heif
-from tests.support.heif_files import ALPHA, Item, box, coded, derived, heif, item, of_items, shown, turned
-from tests.support.hostile_files import UPLOAD
-from tests.support.pictures import stored
+from tests.support.files.heif_files import ALPHA, Item, box, coded, derived, heif, item, of_items, shown, turned
+from tests.support.files.hostile_files import UPLOAD
+from tests.support.files.pictures import stored
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "inspection"

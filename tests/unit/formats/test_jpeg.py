@@ -12,8 +12,8 @@ from common.formats import jpeg as jpeg_format
 from common.formats.exif import LONGEST_EXIF
 from common.formats.header import FileBytes
 from common.formats.jpeg import find_marker, read_jpeg
-from tests.support.hostile_files import jpeg_with_frame
-from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, with_exif, with_segments
+from tests.support.files.hostile_files import jpeg_with_frame
+from tests.support.files.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, with_exif, with_segments
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data"

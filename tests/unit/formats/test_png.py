@@ -7,8 +7,8 @@ import pytest
 
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
-from tests.support.hostile_files import apng, metadata_bomb, png_bomb
-from tests.support.pictures import PNG_SIGNATURE, chunk, exif_block, huge_header_png, photo, png, raw_png
+from tests.support.files.hostile_files import apng, metadata_bomb, png_bomb
+from tests.support.files.pictures import PNG_SIGNATURE, chunk, exif_block, huge_header_png, photo, png, raw_png
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "inspection"

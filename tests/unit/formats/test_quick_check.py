@@ -5,9 +5,9 @@ import pytest
 from common.formats import Limits
 from common.formats.check_upload import QUICK_JPEG_BYTES, QUICK_STEPS, inspect, inspect_quickly
 from common.formats.png import chunk_of
-from tests.support.gateway import PICTURE
-from tests.support.hostile_files import apng, gif
-from tests.support.pictures import photo_png
+from tests.support.api.gateway import PICTURE
+from tests.support.files.hostile_files import apng, gif
+from tests.support.files.pictures import photo_png
 
 PNG = photo_png(40, 30)
 USUAL = {

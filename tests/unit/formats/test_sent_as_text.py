@@ -10,7 +10,7 @@ import pytest
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits, samples
 from common.formats.check_upload import inspect_quickly
-from tests.support.pictures import photo
+from tests.support.files.pictures import photo
 from tests.unit.formats.conftest import LIMITS, Inspect
 
 KINDS = ("JPEG", "PNG", "WEBP", "GIF", "TIFF", "BMP", "AVIF", "HEIC", "ICO")

@@ -9,7 +9,7 @@ import pytest
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.check_upload import inspect, inspect_quickly
-from tests.support.mutations import mutated
+from tests.support.files.mutations import mutated
 
 FILES = sorted((Path(__file__).parents[2] / "data" / "svg").glob("*.svg"))
 PLAIN = '<svg xmlns="http://www.w3.org/2000/svg" width="200" height="100"><rect width="9" height="9"/></svg>'

@@ -7,7 +7,7 @@ import pytest
 
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
-from tests.support.hostile_files import tiff, tiff_bomb, tiff_in_a_circle, tiff_of_many_fields
+from tests.support.files.hostile_files import tiff, tiff_bomb, tiff_in_a_circle, tiff_of_many_fields
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "pictures"

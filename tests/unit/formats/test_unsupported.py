@@ -7,7 +7,7 @@ import pytest
 
 from common.errors import UnsupportedMedia
 from common.formats import Format, sniff
-from tests.support.hostile_files import tiff
+from tests.support.files.hostile_files import tiff
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "inspection"

@@ -7,9 +7,9 @@ import pytest
 from common.domain.images.rendition import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
-from tests.support.hostile_files import animated_webp, riff_chunk, webp, webp_canvas, webp_frame, webp_picture
-from tests.support.pictures import exif_block
-from tests.support.rendering import image, refusal
+from tests.support.files.hostile_files import animated_webp, riff_chunk, webp, webp_canvas, webp_frame, webp_picture
+from tests.support.files.pictures import exif_block
+from tests.support.imaging.rendering import image, refusal
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "inspection"

@@ -3,7 +3,7 @@
 import pytest
 from structlog.testing import capture_logs
 
-from tests.support.gateway import ALICE, running
+from tests.support.api.gateway import ALICE, running
 
 URL = "https://example.com/pictures"
 

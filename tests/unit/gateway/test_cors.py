@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 
 from common.errors import RateLimited
 from gateway.app import create_app
-from tests.support.gateway import ALICE, World, running, slug
+from tests.support.api.gateway import ALICE, World, running, slug
 
 ORIGIN = "https://app.example.com"
 FROM_PAGE = {"Origin": ORIGIN}

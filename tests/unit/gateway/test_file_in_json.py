@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.gateway import ALICE, World
+from tests.support.api.gateway import ALICE, World
 
 AS_JSON = {**ALICE, "Content-Type": "application/json"}
 ADVICE = "JSON only imports a `url`. Send a file as multipart/form-data"

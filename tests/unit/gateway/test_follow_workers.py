@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from gateway.follow_workers import WorkerFollower
-from tests.support.reports import a_report
-from tests.support.world import World
+from tests.support.rows.reports import a_report
+from tests.support.worlds.world import World
 
 
 @pytest.mark.parametrize(("fault", "processes"), [(None, 2), ("is full", 10)])

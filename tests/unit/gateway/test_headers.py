@@ -7,7 +7,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.errors import RateLimited
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, unavailable
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, World, unavailable
 
 COMPLETED = "/api/v1/images/{completed}"
 PICTURES = {"Accept": "image/*"}

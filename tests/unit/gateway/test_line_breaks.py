@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.fake_cloud import API, LOGIN, cloud, refusal
-from tests.support.pictures import photo_png
+from tests.support.api.fake_cloud import API, LOGIN, cloud, refusal
+from tests.support.files.pictures import photo_png
 
 
 async def test_a_text_of_two_lines_may_be_encoded_once_or_twice():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.gateway import ADMIN, ALICE, running
+from tests.support.api.gateway import ADMIN, ALICE, running
 
 PUBLIC_URL = "https://images.example.com"
 

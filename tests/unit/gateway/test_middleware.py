@@ -14,7 +14,7 @@ from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused, Unavailable
 from common.ports.blob_store import Blob
 from gateway.problems import QUOTED_CHARACTERS
-from tests.support.gateway import ALICE, PICTURE, World, slug
+from tests.support.api.gateway import ALICE, PICTURE, World, slug
 
 
 async def broken(*_: Any) -> Any:

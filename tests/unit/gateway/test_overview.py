@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from gateway.overview.summarize import summarize, workers_wanted
-from tests.support.gateway import ADMIN, ALICE, running
-from tests.support.reports import a_report, ago, figures_of
-from tests.support.spies import spy_on
+from tests.support.api.gateway import ADMIN, ALICE, running
+from tests.support.rows.reports import a_report, ago, figures_of
+from tests.support.worlds.spies import spy_on
 
 IDLE = {a_report(): ago(2)}
 BUSY = {a_report(busy=0.9, jobs_per_second=3.5): ago(2)}

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.gateway import ALICE, BOB, CONTENTS, ORIGINAL, RESOURCES, World, slug
+from tests.support.api.gateway import ALICE, BOB, CONTENTS, ORIGINAL, RESOURCES, World, slug
 
 UNKNOWN = "01936c2e-0000-7000-8000-000000000000"
 READS = [("GET", path) for path in (*RESOURCES, *CONTENTS, ORIGINAL)]

@@ -12,7 +12,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.errors import RateLimited, Unavailable
-from tests.support.gateway import ALICE, BOB, World, slug
+from tests.support.api.gateway import ALICE, BOB, World, slug
 
 
 class Limiter:

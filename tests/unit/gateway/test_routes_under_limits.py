@@ -16,7 +16,7 @@ from common.formats.header import Header
 from gateway.admission import Limit, Shares
 from gateway.images.routes import image
 from gateway.responses.pictures import AHEAD_AT_ONCE, AHEAD_BYTES
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time
 

@@ -15,8 +15,8 @@ from common.errors import NotMigrated, WrongConfiguration
 from common.usecases import check_dependencies
 from common.usecases.guard_database import DatabaseGuard
 from gateway.app import create_app
+from tests.support.api.gateway import ALICE, World, slug, unavailable
 from tests.support.clock import SkippingLoop
-from tests.support.gateway import ALICE, World, slug, unavailable
 from tests.support.virtual_time import in_virtual_time
 
 OWN_KEY = "5e" * 32

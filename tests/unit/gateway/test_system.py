@@ -11,7 +11,7 @@ import pytest
 from common.errors import NotMigrated
 from common.observability import probes
 from common.usecases import check_dependencies
-from tests.support.gateway import World, running, unavailable
+from tests.support.api.gateway import World, running, unavailable
 from tests.support.virtual_time import in_virtual_time
 
 OPERATIONS = {

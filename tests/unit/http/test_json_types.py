@@ -9,8 +9,8 @@ from gateway.jobs.routes import CancellationRequest
 from gateway.requests.options import ImportRequest
 from gateway.tickets.routes.direct_uploads import AnnouncedFile
 from gateway.webhooks.routes import WebhookChanges
-from tests.support.gateway import slug
-from tests.support.replacements import announce
+from tests.support.api.gateway import slug
+from tests.support.api.replacements import announce
 
 REQUIRED = {
     AnnouncedFile: {"size_bytes": 1, "sha256": "0" * 64},

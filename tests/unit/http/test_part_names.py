@@ -7,9 +7,9 @@ import pytest
 
 from gateway.http.filenames import sent_filename
 from image_processor_client import AsyncClient
-from tests.support.fake_cloud import API, RED, cloud, refusal, signed
-from tests.support.gateway import ALICE, PICTURE, running
-from tests.support.tickets import ticket
+from tests.support.api.fake_cloud import API, RED, cloud, refusal, signed
+from tests.support.api.gateway import ALICE, PICTURE, running
+from tests.support.api.tickets import ticket
 
 NOT_ENCODED = ("100% cotton.jpg", "a+b.jpg", "a%20b c.jpg", "a%20b%.jpg", "K%F6ln%20.jpg", "Köln%20.jpg")
 HEADERS = {

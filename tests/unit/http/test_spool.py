@@ -18,7 +18,7 @@ from common.ports.blob_store import IN_MEMORY_BYTES
 from gateway.http.spool import BudgetedSpool, MemoryBudget
 from gateway.limits import FILES_IN_MEMORY_BYTES
 from gateway.uploads.accept_upload import receive_file
-from tests.support.gateway import ALICE, PICTURE, running
+from tests.support.api.gateway import ALICE, PICTURE, running
 
 
 @pytest.fixture(autouse=True)

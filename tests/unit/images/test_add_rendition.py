@@ -9,7 +9,7 @@ from common.domain.processings.processing import parse
 from common.formats import Limits
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from gateway.images.get_image import get_image
-from tests.support.world import ALICE, STALE, World
+from tests.support.worlds.world import ALICE, STALE, World
 
 POLICY = RenditionPolicy(
     limits=Limits(), render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE

@@ -13,7 +13,7 @@ import pytest
 
 from common.adapters.memory import MemoryStatusCache
 from common.ports.status_cache import StatusCache
-from tests.support.builders import image
+from tests.support.rows.builders import image
 
 Step = Callable[[], Awaitable[None]]
 

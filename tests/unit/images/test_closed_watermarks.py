@@ -3,8 +3,8 @@
 import pytest
 
 from common.ports.blob_store import Bucket
-from tests.support.gateway import ALICE, slug
-from tests.support.sources import OLD, shop
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path.sources import OLD, shop
 
 IMAGE = "/api/v1/images/{}"
 WAITING = ALICE | {"Prefer": "wait=10"}

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from common.ports.blob_store import Bucket
-from tests.support.gateway import (
+from tests.support.api.gateway import (
     ALICE,
     CONTENTS,
     ORIGINAL,

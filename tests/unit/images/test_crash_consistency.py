@@ -46,14 +46,14 @@ from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.get_image import get_image
 from gateway.images.retry_images import retry_image
 from gateway.limits import GatewayLimits as GatewayLimits
-from tests.support.builders import image_of, rendition_of
-from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
-from tests.support.failed_images import retry_failed
-from tests.support.gateway import DEFAULTS
-from tests.support.job_runner import new_claimer, process_job
-from tests.support.promises import Promises
+from tests.support.api.gateway import DEFAULTS
+from tests.support.rows.builders import image_of, rendition_of
+from tests.support.rows.failed_images import retry_failed
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import ALICE, LEASE, RENDITIONS, STALE, World, submitted
+from tests.support.worlds.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
+from tests.support.worlds.job_runner import new_claimer, process_job
+from tests.support.worlds.promises import Promises
+from tests.support.worlds.world import ALICE, LEASE, RENDITIONS, STALE, World, submitted
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
 from worker.jobs.policy import ProcessPolicy
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores, sweep_if_due

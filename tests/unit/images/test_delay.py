@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 
 from common.domain.images.rendition import Delay, DelayCode
-from tests.support.gateway import RESOURCES
-from tests.support.tickets import send, ticket
+from tests.support.api.gateway import RESOURCES
+from tests.support.api.tickets import send, ticket
 
 DELAY = Delay(code=DelayCode.OUTAGE, reason="The object store was unavailable.", until=datetime(2030, 1, 1, tzinfo=UTC))
 

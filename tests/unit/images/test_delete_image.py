@@ -28,11 +28,11 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.usecases.finish_deletion import BATCH, GRACE, finish_due_deletions
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
-from tests.support.builders import image_of
-from tests.support.disturbed import Disturbed, Failing, Killed
-from tests.support.gateway import running
-from tests.support.overlaps import Overlaps
-from tests.support.world import ADMIN, ALICE, BOB, DISPATCH, RETRY, World
+from tests.support.api.gateway import running
+from tests.support.rows.builders import image_of
+from tests.support.worlds.disturbed import Disturbed, Failing, Killed
+from tests.support.worlds.overlaps import Overlaps
+from tests.support.worlds.world import ADMIN, ALICE, BOB, DISPATCH, RETRY, World
 from worker.jobs.dispatch_due import dispatch_due
 
 before_or_after = pytest.mark.parametrize("after", [False, True], ids=["before", "after"])

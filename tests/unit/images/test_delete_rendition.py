@@ -1,9 +1,9 @@
 """Deleting a rendition, as a client sees it."""
 
 from common.usecases.finish_deletion import finish_due_deletions
-from tests.support.gateway import ALICE, PICTURE, slug
-from tests.support.sources import OLD, made, shop
-from tests.support.variants import objects
+from tests.support.api.gateway import ALICE, PICTURE, slug
+from tests.support.by_path.sources import OLD, made, shop
+from tests.support.by_path.variants import objects
 
 THUMB = "/api/v1/images/{}/renditions/thumb"
 

@@ -14,9 +14,9 @@ from common.usecases.free_results import delete_expired_results, delete_retired
 from gateway.images.add_rendition import add_named_rendition
 from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.remake_rendition import free_rendition
-from tests.support.builders import cause
-from tests.support.remakes import library
-from tests.support.world import ALICE, LEASE, LIMITS, RENDITIONS
+from tests.support.rows.builders import cause
+from tests.support.worlds.remakes import library
+from tests.support.worlds.world import ALICE, LEASE, LIMITS, RENDITIONS
 from worker.jobs.policy import ProcessPolicy
 
 every_way = pytest.mark.parametrize("way", ["remake", "remove", "DELETE"])
@@ -95,7 +95,7 @@ async def test_a_picture_stays_if_todays_limits_refuse_it(world, way, pixels, mo
     old = await add(world, "resize:20")
     limits = replace(LIMITS, pixels=pixels)
     await world.work()
-    monkeypatch.setattr("tests.support.world.ProcessPolicy", partial(ProcessPolicy, limits=limits))
+    monkeypatch.setattr("tests.support.worlds.world.ProcessPolicy", partial(ProcessPolicy, limits=limits))
 
     await take_name(world, way, policy=replace(RENDITIONS, limits=limits))
 

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from common.domain.images.freeing import is_within_limits, may_be_freed
-from tests.support import builders
-from tests.support.image_stores import RESULT
-from tests.support.world import LIMITS, RENDITIONS
+from tests.support.rows import builders
+from tests.support.rows.image_stores import RESULT
+from tests.support.worlds.world import LIMITS, RENDITIONS
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,9 @@
 
 from uuid import UUID
 
-from tests.support.fake_cloud import BLUE, RED, cloud, refusal, signed
-from tests.support.gateway import ADMIN, ALICE, BOB, slug
-from tests.support.tickets import send, ticket
+from tests.support.api.fake_cloud import BLUE, RED, cloud, refusal, signed
+from tests.support.api.gateway import ADMIN, ALICE, BOB, slug
+from tests.support.api.tickets import send, ticket
 
 HIDDEN = "/api/v1/hidden-files"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 
 AREA = "redact:20x20+10+10"
 FILE = photo_jpeg(80, 60)

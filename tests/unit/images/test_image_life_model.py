@@ -43,12 +43,12 @@ from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.add_rendition import RenditionPolicy, add_rendition
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
-from tests.support.builders import rendition_of
-from tests.support.failed_images import retry_failed
-from tests.support.job_runner import new_claimer, process_job
-from tests.support.promises import Promises
-from tests.support.stepped import Outage, Stepped
-from tests.support.world import ADMIN, ALICE, BOB, LEASE, STALE, World
+from tests.support.rows.builders import rendition_of
+from tests.support.rows.failed_images import retry_failed
+from tests.support.worlds.job_runner import new_claimer, process_job
+from tests.support.worlds.promises import Promises
+from tests.support.worlds.stepped import Outage, Stepped
+from tests.support.worlds.world import ADMIN, ALICE, BOB, LEASE, STALE, World
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
 from worker.jobs.policy import ProcessPolicy
 from worker.upkeep.sweep import sweep

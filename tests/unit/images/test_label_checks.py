@@ -11,12 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cli.moving.importing.cells import LONGEST_COMPOSED
-from cli.moving.importing.columns import ListOptions
-from cli.moving.importing.url_lists import read_list
+from cli.moving.importing.lists.cells import LONGEST_COMPOSED
+from cli.moving.importing.lists.columns import ListOptions
+from cli.moving.importing.lists.url_lists import read_list
 from common.domain.images.label_checks import checked_tags
 from common.domain.images.labels import merged
-from tests.support.gateway import ALICE, slug
+from tests.support.api.gateway import ALICE, slug
 
 NOT_METADATA = ["[]", "null", "{", '{"a":NaN}', '{"a":1e999}', r'{"a":"\ud800"}', "[" * 5000, '{"a":[[[[[[[[]]]]]]]]}']
 

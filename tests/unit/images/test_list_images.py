@@ -12,7 +12,7 @@ from common.errors import Forbidden
 from common.ports.catalog import ListFilter
 from gateway.images.delete_image import delete_image
 from gateway.images.list_images import Page, list_images
-from tests.support.world import ADMIN, ALICE, BOB, World
+from tests.support.worlds.world import ADMIN, ALICE, BOB, World
 
 
 @pytest.fixture

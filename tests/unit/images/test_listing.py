@@ -12,8 +12,8 @@ from common.domain.ids import uuid7
 from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter
 from gateway.requests.cursors import cursor_of, position_in
-from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE, BOB, MOMENT, World, slug, unavailable
+from tests.support.api.gateway import ADMIN, ALICE, BOB, MOMENT, World, slug, unavailable
+from tests.support.rows.builders import image
 
 IMAGES = "/api/v1/images"
 

@@ -8,9 +8,9 @@ from prometheus_client import REGISTRY
 
 from common.ports.blob_store import Bucket
 from gateway.images.fetch_content import PART_BYTES
-from tests.support.gateway import slug, unavailable
-from tests.support.links import signed
-from tests.support.remaking_gateway import served_library, with_worker
+from tests.support.api.gateway import slug, unavailable
+from tests.support.api.links import signed
+from tests.support.api.remaking_gateway import served_library, with_worker
 
 DAMAGE = {
     "missing": None,

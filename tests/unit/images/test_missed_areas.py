@@ -5,8 +5,8 @@ import pytest
 from cli.pictures.renditions.add_to_all import add_to_all
 from cli.pictures.renditions.selection import Selection
 from common.domain.processings.processing import parse
-from tests.support.gateway import ALICE
-from tests.support.sources import CAT, OLD, shop, status
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT, OLD, shop, status
 
 # The picture has 64 × 48 pixels.
 MISSING = "resize:32|redact:10x10+40+30"

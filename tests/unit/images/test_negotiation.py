@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.gateway import ALICE, RESOURCES, RESULT, World, slug
+from tests.support.api.gateway import ALICE, RESOURCES, RESULT, World, slug
 
 IMAGE = RESOURCES[0]
 PICTURE = "image/jpeg"

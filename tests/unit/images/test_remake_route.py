@@ -4,8 +4,8 @@ import pytest
 
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
-from tests.support.gateway import slug
-from tests.support.remaking_gateway import served_library, with_worker
+from tests.support.api.gateway import slug
+from tests.support.api.remaking_gateway import served_library, with_worker
 
 WAIT = {"Prefer": "wait=20", "Accept": "application/json"}
 

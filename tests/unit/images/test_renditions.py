@@ -11,8 +11,8 @@ import pytest
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import THROTTLED_FROM_FENCE
 from common.domain.processings.processing import DEFAULT
-from tests.support.gateway import ALICE, BOB, PICTURE, RESULT, World, running, slug
-from tests.support.stored_rows import set_job_columns
+from tests.support.api.gateway import ALICE, BOB, PICTURE, RESULT, World, running, slug
+from tests.support.rows.stored_rows import set_job_columns
 
 PRESETS = {"thumb": "resize:200x200:fill|format:webp"}
 

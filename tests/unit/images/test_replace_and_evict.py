@@ -15,9 +15,9 @@ from common.formats import Limits
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.add_rendition import RenditionPolicy
-from tests.support.builders import job
-from tests.support.store_image import store_image
-from tests.support.world import STALE, World
+from tests.support.rows.builders import job
+from tests.support.rows.store_image import store_image
+from tests.support.worlds.world import STALE, World
 from worker.upkeep.sweep import sweep
 
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=1, max_stored_bytes=None, stale_after=STALE)

@@ -7,9 +7,9 @@ import asyncio
 
 import pytest
 
-from tests.support.gateway import ALICE, BOB, slug
-from tests.support.replacements import IMAGE, KEY, announce, directly, final
-from tests.support.sources import DAMAGED, NEW, OLD, made, shop, shown
+from tests.support.api.gateway import ALICE, BOB, slug
+from tests.support.api.replacements import IMAGE, KEY, announce, directly, final
+from tests.support.by_path.sources import DAMAGED, NEW, OLD, made, shop, shown
 
 
 @pytest.fixture

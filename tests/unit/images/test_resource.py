@@ -12,8 +12,7 @@ import pytest
 
 from common.domain.images.rendition import ImageStatus
 from common.ports.blob_store import LINK_SECONDS, Bucket
-from tests.support.builders import image_of
-from tests.support.gateway import (
+from tests.support.api.gateway import (
     ADMIN,
     ALICE,
     BOB,
@@ -27,6 +26,7 @@ from tests.support.gateway import (
     slug,
     unavailable,
 )
+from tests.support.rows.builders import image_of
 
 UNKNOWN = "01936c2e-0000-7000-8000-000000000000"
 

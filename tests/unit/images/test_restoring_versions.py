@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.gateway import ALICE, slug
-from tests.support.replacements import IMAGE, KEY, final
-from tests.support.sources import CAT, NEW, OLD, shop
+from tests.support.api.gateway import ALICE, slug
+from tests.support.api.replacements import IMAGE, KEY, final
+from tests.support.by_path.sources import CAT, NEW, OLD, shop
 
 
 @pytest.fixture

@@ -13,9 +13,9 @@ from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.images.reservation import reserve
 from common.domain.processings.processing import parse
 from common.errors import ImageTrashed, RemakePending
-from tests.support.builders import job, rendition_of, with_rendition
-from tests.support.image_stores import RESULT
-from tests.support.world import RENDITIONS
+from tests.support.rows.builders import job, rendition_of, with_rendition
+from tests.support.rows.image_stores import RESULT
+from tests.support.worlds.world import RENDITIONS
 
 NOW = datetime.now(UTC)
 STEPS = {"A": "resize:10", "B": "resize:20", "C": "resize:30", "F": parse("redact:faces").canonical}

@@ -7,9 +7,9 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from tests.support.gateway import ADMIN, ALICE, BOB, slug
-from tests.support.replacements import IMAGE, KEY, final
-from tests.support.sources import CAT, NEW, OLD, images, made, shop, shown, status
+from tests.support.api.gateway import ADMIN, ALICE, BOB, slug
+from tests.support.api.replacements import IMAGE, KEY, final
+from tests.support.by_path.sources import CAT, NEW, OLD, images, made, shop, shown, status
 
 DOG = CAT.replace("cat", "dog")
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from common.errors import readable_size
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug, unavailable
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug, unavailable
 
 USAGE = "/api/v1/usage"
 OF_ALICE = {"owner": "alice", "account": "alice", "role": "user"}

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from common.domain.images.key_state import Superseded
 from common.domain.images.version_chain import earlier_versions
-from tests.support.builders import job
+from tests.support.rows.builders import job
 
 KEY = "people/42.jpg"
 

@@ -19,11 +19,11 @@ from common.ports import Ports
 from gateway.images import get_image as module
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image, wait_until_final
-from tests.support.builders import image_of
-from tests.support.disturbed import Disturbed, Watched
 from tests.support.polling import eventually
+from tests.support.rows.builders import image_of
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import ADMIN, ALICE, BOB, World
+from tests.support.worlds.disturbed import Disturbed, Watched
+from tests.support.worlds.world import ADMIN, ALICE, BOB, World
 
 LONG = 60.0
 # A wait that was to last LONG and is over within this was woken.

@@ -12,7 +12,7 @@ from starlette.datastructures import Headers
 from common.adapters.memory import MemoryStatusNotifier
 from common.domain.ids import uuid7
 from gateway.responses.waiting import wait_seconds
-from tests.support.gateway import ALICE, BOB, RESULT, World, running, slug
+from tests.support.api.gateway import ALICE, BOB, RESULT, World, running, slug
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time, now
 

@@ -13,11 +13,11 @@ from common.ports.blob_store import Bucket
 from common.usecases import fetch_file
 from common.usecases.fetch_file import MarkFiles
 from image_processor_client import LinkSigner, watermark
-from tests.support.builders import job
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug, unavailable
-from tests.support.stored_rows import put_back, set_image_columns, take_out
-from tests.support.world import World
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug, unavailable
+from tests.support.rows.builders import job
+from tests.support.rows.stored_rows import put_back, set_image_columns, take_out
+from tests.support.worlds.world import World
 from worker.jobs.source_files import SourceFiles
 
 

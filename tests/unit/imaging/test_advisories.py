@@ -3,8 +3,8 @@
 import pytest
 
 from common.formats import tiff
-from tests.support.pictures import jpeg, photo, tiff_file
-from tests.support.rendering import image, refusal, render
+from tests.support.files.pictures import jpeg, photo, tiff_file
+from tests.support.imaging.rendering import image, refusal, render
 
 
 def test_no_field_of_an_uploaded_tiff_reaches_the_writer(tmp_path):

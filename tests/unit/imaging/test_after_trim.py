@@ -9,8 +9,8 @@ from common.domain.processings.processing import parse
 from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
-from tests.support.pictures import png
-from tests.support.rendering import RED, WHITE, image, refusal
+from tests.support.files.pictures import png
+from tests.support.imaging.rendering import RED, WHITE, image, refusal
 
 SIZE = 1000, 1000
 

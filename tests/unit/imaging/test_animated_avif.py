@@ -11,7 +11,7 @@ from common.domain.images.rendition import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
-from tests.support.rendering import BLUE, GREEN, RED, image, is_near, refusal, render
+from tests.support.imaging.rendering import BLUE, GREEN, RED, image, is_near, refusal, render
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode
 

@@ -13,7 +13,7 @@ from PIL import Image
 
 from common.formats import Limits
 from common.formats.check_upload import inspect
-from tests.support.rendering import BLUE, GREEN, RED, WHITE, is_near, is_refused, render
+from tests.support.imaging.rendering import BLUE, GREEN, RED, WHITE, is_near, is_refused, render
 
 FOLDER = Path(__file__).parents[2] / "data" / "animations"
 NOTHING = None

@@ -16,8 +16,8 @@ from PIL import Image, ImageChops, ImageStat
 from common.domain.images.rendition import FailureCode
 from common.formats import Format
 from common.formats.header import Disposal, StoredFrame
-from tests.support.pictures import photo
-from tests.support.rendering import BLUE, RED, is_near, refusal, render
+from tests.support.files.pictures import photo
+from tests.support.imaging.rendering import BLUE, RED, is_near, refusal, render
 from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode

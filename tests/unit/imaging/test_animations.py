@@ -10,8 +10,8 @@ from PIL import Image
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.pictures import photo
-from tests.support.rendering import BLUE, GREEN, RED, WHITE, is_near, refusal, render
+from tests.support.files.pictures import photo
+from tests.support.imaging.rendering import BLUE, GREEN, RED, WHITE, is_near, refusal, render
 
 KINDS = ("GIF", "WEBP", "PNG")
 COLOURS = (RED, GREEN, BLUE)

@@ -8,8 +8,8 @@ from PIL import Image
 
 from common.domain.images.rendition import FailureCode
 from common.formats import Limits
-from tests.support.pictures import stored
-from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, refusal
+from tests.support.files.pictures import stored
+from tests.support.imaging.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, refusal
 
 ALPHAS = (51, 102, 204, 255)
 PALETTE = b"".join(bytes((blue, green, red, 0)) for red, green, blue in QUARTERS)

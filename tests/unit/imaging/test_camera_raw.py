@@ -9,8 +9,8 @@ from PIL import ExifTags, Image, ImageOps
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.raw_files import dng, gain_map
-from tests.support.video_files import quarters
+from tests.support.files.raw_files import dng, gain_map
+from tests.support.files.video_files import quarters
 from worker.imaging.decoding.camera_raw import measure, picture
 from worker.imaging.decoding.icc_profiles import display_p3
 

@@ -6,8 +6,8 @@ import pytest
 from PIL import Image, ImageStat
 
 from common.domain.processings.processing import parse
-from tests.support.pictures import photo, png
-from tests.support.rendering import BLUE, RED, image
+from tests.support.files.pictures import photo, png
+from tests.support.imaging.rendering import BLUE, RED, image
 from worker.imaging.steps.drawing import carried_out
 
 

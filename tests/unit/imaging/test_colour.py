@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from PIL import Image, ImageCms
 
-from tests.support.heif_files import coded, colours, heif
-from tests.support.pictures import (
+from tests.support.files.heif_files import coded, colours, heif
+from tests.support.files.pictures import (
     chunk,
     jpeg,
     jpeg_segment,
@@ -23,7 +23,7 @@ from tests.support.pictures import (
     with_exif,
     with_segments,
 )
-from tests.support.profiles import (
+from tests.support.files.profiles import (
     ADOBE_GAMMA,
     ADOBE_RGB,
     CYAN_INK,
@@ -36,7 +36,7 @@ from tests.support.profiles import (
     srgb_decoded,
     swelling_profile,
 )
-from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters
+from tests.support.imaging.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters
 from worker.imaging.decoding.colour import profile_in
 
 COLOURS = [(200, 100, 50), (60, 180, 90), (10, 20, 200), (128, 128, 128), (250, 40, 40), (0, 0, 0), (255, 255, 255)]

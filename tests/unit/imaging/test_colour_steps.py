@@ -4,8 +4,8 @@ import pytest
 from PIL import Image, ImageStat
 
 from common.domain.processings.processing import parse
-from tests.support.pictures import photo
-from tests.support.rendering import GREEN, RED, is_near
+from tests.support.files.pictures import photo
+from tests.support.imaging.rendering import GREEN, RED, is_near
 from worker.imaging.steps.drawing import carried_out
 
 # Its luma is 124.2.

@@ -8,8 +8,8 @@ from PIL import Image
 from common.domain.sources.optimizations import Optimizations
 from common.formats import Limits, png
 from common.formats.check_upload import read_header
-from tests.support.credited_files import exif, saved
-from tests.support.pictures import jpeg_segment, photo
+from tests.support.files.credited_files import exif, saved
+from tests.support.files.pictures import jpeg_segment, photo
 from worker.imaging.rendering import render
 from worker.imaging.reuse import bare_original
 from worker.imaging.svg.embedded_metadata import without_metadata

@@ -12,8 +12,8 @@ import pytest
 from PIL import Image, ImageSequence, PngImagePlugin
 
 from common.formats import Format, sniff
-from tests.support.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, read_credit, saved, sources, xmp
-from tests.support.rendering import BLUE, LIMITS
+from tests.support.files.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, read_credit, saved, sources, xmp
+from tests.support.imaging.rendering import BLUE, LIMITS
 from worker.imaging.metadata.credit import Credit
 from worker.imaging.rendering import render
 from worker.pool.files import Files

@@ -12,8 +12,8 @@ from common.adapters.render_calls.queue import MAX_JSON_BYTES
 from common.domain.images.embedded import Embedded
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly
-from tests.support.credited_files import exif, png, saved, sources, xmp
-from tests.support.rendering import LIMITS
+from tests.support.files.credited_files import exif, png, saved, sources, xmp
+from tests.support.imaging.rendering import LIMITS
 from worker.imaging.metadata.reading import Metadata
 from worker.imaging.rendering import read_embedded, render
 from worker.pool.files import Files

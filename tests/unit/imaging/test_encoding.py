@@ -10,8 +10,8 @@ import pytest
 from PIL import Image, ImageChops, ImageStat
 
 from common.formats import Format
-from tests.support.pictures import exif_block, linear_profile, photo, png
-from tests.support.rendering import is_near, render
+from tests.support.files.pictures import exif_block, linear_profile, photo, png
+from tests.support.imaging.rendering import is_near, render
 
 OUTPUTS = ("jpeg", "png", "webp", "gif", "tiff", "bmp", "avif")
 LOSSLESS = ("png", "tiff", "bmp")

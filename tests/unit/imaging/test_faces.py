@@ -17,8 +17,8 @@ from common.domain.processings.cost import render_seconds
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
-from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
-from tests.support.rendering import image, is_near, render
+from tests.support.files.pictures import exif_block, jpeg, photo, png, with_exif
+from tests.support.imaging.rendering import image, is_near, render
 from worker.imaging import faces
 from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside

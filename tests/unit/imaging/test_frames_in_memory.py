@@ -6,7 +6,7 @@ import weakref
 from PIL import Image
 
 from common.formats import Format, Limits
-from tests.support.pictures import photo_jpeg
+from tests.support.files.pictures import photo_jpeg
 from worker.imaging import rendering
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode

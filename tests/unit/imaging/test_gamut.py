@@ -12,10 +12,10 @@ from PIL import Image, ImageCms
 
 from common.domain.processings.processing import parse
 from common.formats import Limits
-from tests.support.heif_files import coded, colours, heif
-from tests.support.pictures import jpeg, linear_profile, png, stored
-from tests.support.profiles import ADOBE_GAMMA, ADOBE_RGB, DISPLAY_P3, SRGB, in_srgb, matrix_profile, srgb_decoded
-from tests.support.rendering import corners, image, is_near, render
+from tests.support.files.heif_files import coded, colours, heif
+from tests.support.files.pictures import jpeg, linear_profile, png, stored
+from tests.support.files.profiles import ADOBE_GAMMA, ADOBE_RGB, DISPLAY_P3, SRGB, in_srgb, matrix_profile, srgb_decoded
+from tests.support.imaging.rendering import corners, image, is_near, render
 from worker.imaging.decoding.icc_profiles import display_p3
 from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside

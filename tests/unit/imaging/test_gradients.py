@@ -11,9 +11,9 @@ import pillow_heif
 import pytest
 from imagecodecs import avif_encode, tiff_encode
 
-from tests.support.heif_files import coded, colours, heif, shown, turned
-from tests.support.pictures import chunk, raw_png
-from tests.support.rendering import image
+from tests.support.files.heif_files import coded, colours, heif, shown, turned
+from tests.support.files.pictures import chunk, raw_png
+from tests.support.imaging.rendering import image
 from worker.imaging.decoding.icc_profiles import HLG, PQ, numbered
 from worker.imaging.decoding.jxl import UINT16, Info, Layout, libjxl, standard_colours
 

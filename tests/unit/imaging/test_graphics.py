@@ -8,8 +8,8 @@ from PIL import Image, ImageDraw, ImageSequence
 
 from common.domain.processings.processing import parse
 from common.formats import Limits
-from tests.support.pictures import photo
-from tests.support.rendering import render
+from tests.support.files.pictures import photo
+from tests.support.imaging.rendering import render
 from worker.imaging.decoding import decode
 from worker.imaging.encoding import avif, graphics
 

@@ -8,10 +8,10 @@ import pytest
 from PIL import Image
 
 from common.formats import Format
-from tests.support.hdr_signals import SUNLIT, hdr_signal
-from tests.support.heif_files import coded, colours, heif
-from tests.support.pictures import chunk, png
-from tests.support.rendering import corners, image, is_near
+from tests.support.files.hdr_signals import SUNLIT, hdr_signal
+from tests.support.files.heif_files import coded, colours, heif
+from tests.support.files.pictures import chunk, png
+from tests.support.imaging.rendering import corners, image, is_near
 from worker.imaging.decoding.colour import p3_to_srgb
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode

@@ -13,9 +13,9 @@ from PIL import Image, ImageOps
 
 from common.domain.images.rendition import FailureCode
 from common.formats import Format, Limits
-from tests.support.heif_files import ALPHA, Coded, box, coded, heif, item, mirrored, of_items, shown, turned
-from tests.support.pictures import exif_block, stored
-from tests.support.rendering import (
+from tests.support.files.heif_files import ALPHA, Coded, box, coded, heif, item, mirrored, of_items, shown, turned
+from tests.support.files.pictures import exif_block, stored
+from tests.support.imaging.rendering import (
     BLUE,
     GREEN,
     QUARTERS,

@@ -13,10 +13,10 @@ from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect
-from tests.support.hostile_files import ico, icon_bitmap
-from tests.support.mutations import mutated
-from tests.support.pictures import huge_header_png, png
-from tests.support.rendering import BLUE, QUARTERS, RED, corners, image, quarters, refusal, render
+from tests.support.files.hostile_files import ico, icon_bitmap
+from tests.support.files.mutations import mutated
+from tests.support.files.pictures import huge_header_png, png
+from tests.support.imaging.rendering import BLUE, QUARTERS, RED, corners, image, quarters, refusal, render
 
 SMALL = png(Image.new("RGB", (4, 4), BLUE))
 

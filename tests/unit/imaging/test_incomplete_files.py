@@ -16,9 +16,9 @@ from PIL import Image, ImageChops, ImageStat
 from common.domain.jobs.job import Check
 from common.formats import Limits
 from common.formats.check_upload import inspect
-from tests.support.hostile_files import riff_chunk, tiff, webp, webp_canvas, webp_frame, webp_picture
-from tests.support.pictures import chunk, photo, stored
-from tests.support.rendering import image, refusal, render
+from tests.support.files.hostile_files import riff_chunk, tiff, webp, webp_canvas, webp_frame, webp_picture
+from tests.support.files.pictures import chunk, photo, stored
+from tests.support.imaging.rendering import image, refusal, render
 
 FOLDER = Path(__file__).parents[2] / "data" / "complete"
 SIZE = (65, 48)

@@ -14,8 +14,17 @@ from common.errors import PictureRefused
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.jpeg import JpegHeader, read_jpeg
-from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, stored, with_exif, with_segments
-from tests.support.rendering import QUARTERS, RED, corners, image, is_near, refusal
+from tests.support.files.pictures import (
+    exif_block,
+    jpeg,
+    jpeg_segment,
+    photo,
+    photo_jpeg,
+    stored,
+    with_exif,
+    with_segments,
+)
+from tests.support.imaging.rendering import QUARTERS, RED, corners, image, is_near, refusal
 from worker.imaging.decoding import damage_is_refused, decode
 from worker.imaging.decoding.icc_profiles import adobe_rgb
 from worker.imaging.decoding.jpeg_scans import Scans, coefficient_bytes

@@ -13,7 +13,7 @@ from common.errors import ImageProcessorError, PictureRefused
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.jpeg import read_jpeg
-from tests.support.pictures import jpeg, photo
+from tests.support.files.pictures import jpeg, photo
 from worker.imaging.decoding import jpeg_detail, jpeg_drawing
 from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.jpeg_scans import Scans

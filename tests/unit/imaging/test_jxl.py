@@ -21,9 +21,9 @@ from common.formats import Format, Limits
 from common.formats.check_upload import read_header
 from common.formats.jxl import CONTAINER
 from common.formats.photo_detection import is_opaque_and_lossy
-from tests.support.credited_files import read_credit
-from tests.support.pictures import photo, png
-from tests.support.rendering import corners, image, is_near, quarters, refusal, render
+from tests.support.files.credited_files import read_credit
+from tests.support.files.pictures import photo, png
+from tests.support.imaging.rendering import corners, image, is_near, quarters, refusal, render
 from worker.imaging.decoding import decode
 from worker.imaging.decoding.jxl import libjxl
 from worker.imaging.metadata.credit import credit_of

@@ -15,9 +15,9 @@ from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing, TooLarge
 from common.formats import Format
 from common.formats.check_upload import inspect
-from tests.support import rendering
-from tests.support.hostile_files import gif_bomb
-from tests.support.pictures import exif_block, photo
+from tests.support.files.hostile_files import gif_bomb
+from tests.support.files.pictures import exif_block, photo
+from tests.support.imaging import rendering
 from worker.imaging.decoding import jpeg_drawing
 
 DEFAULTS = PictureSettings().limits

@@ -9,8 +9,8 @@ from PIL import Image
 
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.pictures import photo, photo_jpeg, photo_png, png, saved, stored
-from tests.support.profiles import DISPLAY_P3, matrix_profile
+from tests.support.files.pictures import photo, photo_jpeg, photo_png, png, saved, stored
+from tests.support.files.profiles import DISPLAY_P3, matrix_profile
 from worker.imaging import shared_decode
 from worker.imaging.rendering import render
 from worker.pool.files import Files

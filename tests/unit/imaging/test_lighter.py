@@ -8,8 +8,8 @@ from PIL import Image, ImageChops, ImageDraw
 
 from common.domain.sources.optimizations import Optimizations
 from common.formats import sniff
-from tests.support.pictures import photo
-from tests.support.rendering import render
+from tests.support.files.pictures import photo
+from tests.support.imaging.rendering import render
 from worker.imaging.encoding import webp
 
 

@@ -12,8 +12,8 @@ from common.domain.processings.processing import parse
 from common.domain.processings.quality import same_look
 from common.errors import InvalidProcessing
 from common.formats import Format
-from tests.support.pictures import jpeg, photo, png
-from tests.support.rendering import image, render
+from tests.support.files.pictures import jpeg, photo, png
+from tests.support.imaging.rendering import image, render
 
 
 def difference(source, content):

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from tests.support.pictures import chunk, exif_block, exif_bomb, jpeg, photo_jpeg, raw_png, stored, with_exif
-from tests.support.rendering import BLUE, QUARTERS, RED, corners, image, is_near, quarters, render
+from tests.support.files.pictures import chunk, exif_block, exif_bomb, jpeg, photo_jpeg, raw_png, stored, with_exif
+from tests.support.imaging.rendering import BLUE, QUARTERS, RED, corners, image, is_near, quarters, render
 
 
 @pytest.mark.parametrize("kind", ["jpg", "png", "tif"])

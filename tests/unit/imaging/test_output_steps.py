@@ -7,8 +7,8 @@ from PIL import Image
 
 from common.domain.processings.quality import fitted, max_retries
 from common.formats import Limits
-from tests.support.pictures import jpeg, photo, photo_png
-from tests.support.rendering import BLUE, LIMITS, RED, WHITE, image, is_near, refusal, render
+from tests.support.files.pictures import jpeg, photo, photo_png
+from tests.support.imaging.rendering import BLUE, LIMITS, RED, WHITE, image, is_near, refusal, render
 from worker.imaging import rendering
 from worker.pool.files import open_files
 

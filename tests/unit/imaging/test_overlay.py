@@ -5,7 +5,7 @@ from PIL import Image
 
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
-from tests.support.rendering import is_near
+from tests.support.imaging.rendering import is_near
 from worker.imaging.steps.drawing import carried_out
 
 

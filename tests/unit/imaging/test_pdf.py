@@ -10,7 +10,7 @@ from PIL import Image, ImageChops, ImageStat
 from common.domain.images.rendition import FailureCode, Measured
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.pdf_files import encrypted, page, pdf, stream, text_page
+from tests.support.files.pdf_files import encrypted, page, pdf, stream, text_page
 from worker.imaging.pdf.pages import measure_page
 from worker.imaging.rendering import render
 from worker.imaging.text import fonts

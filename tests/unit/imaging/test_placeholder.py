@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageStat
 
-from tests.support.pictures import photo, png
-from tests.support.rendering import BLUE, GREEN, RED, render
+from tests.support.files.pictures import photo, png
+from tests.support.imaging.rendering import BLUE, GREEN, RED, render
 from worker.imaging.placeholder import placeholder_of
 
 

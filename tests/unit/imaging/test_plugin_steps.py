@@ -6,9 +6,9 @@ import pytest
 from PIL import Image, ImageSequence
 
 from common.domain.steps.plugin import PluginFailed
-from tests.support.pictures import png
-from tests.support.plugins import installed
-from tests.support.rendering import BLUE, GREEN, RED, image
+from tests.support.files.pictures import png
+from tests.support.imaging.plugins import installed
+from tests.support.imaging.rendering import BLUE, GREEN, RED, image
 from worker.imaging.steps.plugins import prepare_plugins
 
 BLUE_PICTURE = png(Image.new("RGB", (8, 6), BLUE))

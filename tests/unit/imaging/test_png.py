@@ -15,8 +15,8 @@ from PIL import Image, ImageChops
 
 from common.domain.images.rendition import FailureCode
 from common.domain.processings.processing import parse
-from tests.support.pictures import PNG_SIGNATURE, chunk, photo, photo_png, png, raw_png, stored
-from tests.support.rendering import LIMITS, QUARTERS, corners, image, is_near, quarters, refusal
+from tests.support.files.pictures import PNG_SIGNATURE, chunk, photo, photo_png, png, raw_png, stored
+from tests.support.imaging.rendering import LIMITS, QUARTERS, corners, image, is_near, quarters, refusal
 from worker.imaging.decoding import decode
 
 # First column and row of each pass of an interlaced PNG, and steps.

@@ -7,9 +7,9 @@ import pytest
 
 from common.domain.processings.processing import parse
 from common.formats import Limits
-from tests.support.pictures import photo
-from tests.support.raw_files import dng
-from tests.support.video_files import video
+from tests.support.files.pictures import photo
+from tests.support.files.raw_files import dng
+from tests.support.files.video_files import video
 from worker.imaging.opening import open_picture
 
 pytest.importorskip("av", reason="video is an extra")

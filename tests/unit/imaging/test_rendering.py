@@ -19,7 +19,7 @@ from PIL import Image, ImageChops, ImageStat
 from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.formats import Format, Limits
-from tests.support.pictures import (
+from tests.support.files.pictures import (
     all_stored,
     chunk,
     exif_block,
@@ -37,7 +37,7 @@ from tests.support.pictures import (
     with_exif,
     with_segments,
 )
-from tests.support.rendering import QUARTERS, corners, image, is_near, is_refused, quarters, refusal, render
+from tests.support.imaging.rendering import QUARTERS, corners, image, is_near, is_refused, quarters, refusal, render
 from worker.imaging.decoding import DECODERS
 from worker.imaging.decoding.damage import check_memory
 from worker.imaging.decoding.picture import Frame

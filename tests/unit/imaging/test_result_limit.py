@@ -11,8 +11,8 @@ from common.domain.processings.cost import result_bytes
 from common.domain.processings.processing import parse
 from common.errors import readable_size
 from common.formats import Format, Limits
-from tests.support.pictures import jpeg, photo, photo_png, png
-from tests.support.rendering import refusal, render
+from tests.support.files.pictures import jpeg, photo, photo_png, png
+from tests.support.imaging.rendering import refusal, render
 
 LOSSY_AT_BEST = [f"format:{kind}|quality:{quality}" for kind in ("jpeg", "webp", "avif") for quality in (95, 100)]
 

@@ -13,9 +13,9 @@ from common.domain.processings.processing import Processing
 from common.errors import PictureRefused
 from common.formats import Limits
 from common.formats.webp import riff_chunk
-from tests.support import heif_files as heif
-from tests.support.credited_files import NAME, NOTICE, exif, read_credit, saved, xmp
-from tests.support.pictures import chunk, exif_block, jpeg_segment, photo, raw_png, swapped_profile, with_segments
+from tests.support.files import heif_files as heif
+from tests.support.files.credited_files import NAME, NOTICE, exif, read_credit, saved, xmp
+from tests.support.files.pictures import chunk, exif_block, jpeg_segment, photo, raw_png, swapped_profile, with_segments
 from worker.imaging.decoding import damage_is_refused, decode
 from worker.imaging.encoding.profile_tag import extended_webp
 from worker.imaging.metadata.credit import Credit

@@ -10,7 +10,7 @@ from PIL import Image, ImageChops, ImageStat
 from common.domain.processings.processing import Processing, parse
 from common.errors import PictureRefused
 from common.formats import Limits, Size
-from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
+from tests.support.files.pictures import exif_block, jpeg, photo, png, with_exif
 from worker.imaging.rendering import render_file
 from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside

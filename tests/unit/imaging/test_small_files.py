@@ -12,8 +12,8 @@ from PIL import Image, ImageSequence
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import Processing
 from common.formats import Format, Limits
-from tests.support.pictures import photo, png
-from tests.support.rendering import image, render
+from tests.support.files.pictures import photo, png
+from tests.support.imaging.rendering import image, render
 from worker.imaging.decoding import decode
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode

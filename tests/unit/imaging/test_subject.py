@@ -13,8 +13,8 @@ from PIL import Image, ImageDraw, ImageSequence
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Limits
-from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
-from tests.support.rendering import image, render
+from tests.support.files.pictures import exif_block, jpeg, photo, png, with_exif
+from tests.support.imaging.rendering import image, render
 from worker.imaging import rendering
 from worker.imaging.shared_decode import share
 from worker.imaging.subject import focus

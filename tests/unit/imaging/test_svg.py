@@ -12,9 +12,9 @@ from PIL import Image, ImageChops
 
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
-from tests.support.svg_files import BLUE, RED, colours, embedded, svg
-from tests.support.svg_files import drawn as drawn
-from tests.support.svg_files import rendered as rendered
+from tests.support.files.svg_files import BLUE, RED, colours, embedded, svg
+from tests.support.files.svg_files import drawn as drawn
+from tests.support.files.svg_files import rendered as rendered
 
 CASES = Path(__file__).parents[2] / "data/svg"
 HALVES = '<rect width="20" height="10" fill="red"/><rect width="10" height="5" fill="blue"/>'

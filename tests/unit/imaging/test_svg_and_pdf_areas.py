@@ -3,9 +3,9 @@
 import pytest
 from PIL import ImageChops
 
-from tests.support.pdf_files import page, pdf
-from tests.support.rendering import image, is_near
-from tests.support.svg_files import svg
+from tests.support.files.pdf_files import page, pdf
+from tests.support.files.svg_files import svg
+from tests.support.imaging.rendering import image, is_near
 
 AREA = "redact:24x24+24+24"
 

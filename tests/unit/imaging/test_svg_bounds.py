@@ -11,15 +11,15 @@ from common.domain.processings.processing import parse
 from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits
-from tests.support.svg_files import (
+from tests.support.files.svg_files import (
     BLUE,
     RED,
     colours,
     embedded,
     svg,
 )
-from tests.support.svg_files import drawn as drawn
-from tests.support.svg_files import rendered as rendered
+from tests.support.files.svg_files import drawn as drawn
+from tests.support.files.svg_files import rendered as rendered
 from worker.imaging.svg.resvg_library import resvg
 
 A4 = (29_700, 21_000)

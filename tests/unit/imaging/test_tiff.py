@@ -13,8 +13,8 @@ from PIL import Image, ImageChops
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.pictures import jpeg, photo, stored, tiff_file
-from tests.support.rendering import QUARTERS, corners, image, is_near, refusal, render
+from tests.support.files.pictures import jpeg, photo, stored, tiff_file
+from tests.support.imaging.rendering import QUARTERS, corners, image, is_near, refusal, render
 
 ALPHAS = (51, 102, 204, 255)
 # Tags of TIFF 6.0.

@@ -10,8 +10,8 @@ from PIL import Image, ImageChops
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits, tiff
 from common.formats.check_upload import read_header
-from tests.support.pictures import saved, swapped_profile, tiff_file
-from tests.support.rendering import image, refusal
+from tests.support.files.pictures import saved, swapped_profile, tiff_file
+from tests.support.imaging.rendering import image, refusal
 
 WIDTH = 21
 HEIGHT = 37

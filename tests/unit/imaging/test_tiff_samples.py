@@ -8,9 +8,9 @@ import pytest
 from PIL import Image
 
 from common.formats import tiff
-from tests.support.pictures import tiff_file
-from tests.support.profiles import lab_in_srgb
-from tests.support.rendering import image, is_near, refusal
+from tests.support.files.pictures import tiff_file
+from tests.support.files.profiles import lab_in_srgb
+from tests.support.imaging.rendering import image, is_near, refusal
 
 LEVELS = (0, 1, 64, 127, 128, 200, 254, 255)
 # By `struct`'s letter: the bits, the kind of number, and LEVELS. The bytes of a sample differ, so that their order

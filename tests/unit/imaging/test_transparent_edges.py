@@ -11,7 +11,7 @@ from PIL import Image, ImageChops, ImageDraw, ImageSequence
 
 from common.domain.processings.encoder_effort import Effort
 from common.formats import Format
-from tests.support.pictures import photo
+from tests.support.files.pictures import photo
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode
 

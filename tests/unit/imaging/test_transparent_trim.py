@@ -3,8 +3,8 @@
 import pytest
 from PIL import Image
 
-from tests.support.pictures import png
-from tests.support.rendering import render
+from tests.support.files.pictures import png
+from tests.support.imaging.rendering import render
 
 
 @pytest.mark.parametrize(("tolerance", "size"), [(0, (50, 30)), (40, (20, 10))])

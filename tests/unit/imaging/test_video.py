@@ -10,8 +10,19 @@ from PIL import Image, ImageOps
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.hdr_signals import SUNLIT, hdr_signal
-from tests.support.video_files import BLUE, GREEN, RED, WHITE, joined, number_in, numbered_frame, quarters, sound, video
+from tests.support.files.hdr_signals import SUNLIT, hdr_signal
+from tests.support.files.video_files import (
+    BLUE,
+    GREEN,
+    RED,
+    WHITE,
+    joined,
+    number_in,
+    numbered_frame,
+    quarters,
+    sound,
+    video,
+)
 from worker.imaging.decoding import video_track
 from worker.imaging.decoding.video import measure, picture
 

@@ -9,8 +9,8 @@ from PIL import Image, ImageSequence
 
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
-from tests.support.pictures import BLACK, MARK, saved
-from tests.support.rendering import BLUE, GREEN, LIMITS, RED, WHITE, corners, is_near, quarters
+from tests.support.files.pictures import BLACK, MARK, saved
+from tests.support.imaging.rendering import BLUE, GREEN, LIMITS, RED, WHITE, corners, is_near, quarters
 from worker.imaging import watermark_files
 from worker.imaging.rendering import render_file
 

@@ -10,8 +10,8 @@ from PIL import Image
 
 from common.domain.processings.processing import parse
 from common.errors import PictureRefused
-from tests.support.pictures import photo, swapped_profile
-from tests.support.rendering import LIMITS, refusal
+from tests.support.files.pictures import photo, swapped_profile
+from tests.support.imaging.rendering import LIMITS, refusal
 from worker.imaging.decoding import damage_is_refused, decode
 
 

@@ -12,10 +12,10 @@ from common.config.settings import load
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from common.domain.processings.processing import parse
-from tests.support.image_stores import RESULT
-from tests.support.job_runner import new_claimer
+from tests.support.rows.image_stores import RESULT
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import ALICE, LEASE, World, submitted
+from tests.support.worlds.job_runner import new_claimer
+from tests.support.worlds.world import ALICE, LEASE, World, submitted
 from worker.app import run_worker
 from worker.jobs.completions import Completions
 from worker.jobs.held_jobs import HeldJobs

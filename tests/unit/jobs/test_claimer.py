@@ -5,7 +5,7 @@ import pytest
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import LEASE, World
+from tests.support.worlds.world import LEASE, World
 from worker.jobs.claimer import NotClaiming
 
 

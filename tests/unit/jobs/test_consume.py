@@ -17,9 +17,9 @@ from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
-from tests.support.job_runner import consume_with, new_claimer
-from tests.support.memory_stores import MemoryStores
+from tests.support.rows.memory_stores import MemoryStores
 from tests.support.virtual_time import in_virtual_time, now
+from tests.support.worlds.job_runner import consume_with, new_claimer
 from worker import consume as consume_module
 
 

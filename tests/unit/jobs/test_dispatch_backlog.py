@@ -14,10 +14,10 @@ from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.message import decode
 from common.domain.jobs.report import Tally
 from common.errors import Unavailable
-from tests.support.builders import cause
-from tests.support.job_runner import process_job
-from tests.support.stored_rows import forget_messages
-from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
+from tests.support.rows.builders import cause
+from tests.support.rows.stored_rows import forget_messages
+from tests.support.worlds.job_runner import process_job
+from tests.support.worlds.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
 from worker.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, refill_queues
 from worker.jobs.policy import ProcessPolicy
 from worker.upkeep.find_stranded_jobs import find_stranded_jobs

@@ -16,9 +16,9 @@ from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.processings.processing import parse
 from common.errors import Unavailable
 from gateway.images.add_rendition import add_rendition, further_rendition
-from tests.support.fakes import FakeBlobStore, FakeRenderer
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import ALICE, LEASE, RENDITIONS, World
+from tests.support.worlds.fakes import FakeBlobStore, FakeRenderer
+from tests.support.worlds.world import ALICE, LEASE, RENDITIONS, World
 from worker.app import run_worker
 
 FAR = 0.05

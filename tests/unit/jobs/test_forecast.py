@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from tests.support.builders import job, with_rendition
+from tests.support.rows.builders import job, with_rendition
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.jobs.claim import Claim, now
 from worker.jobs.forecast import Forecast
 

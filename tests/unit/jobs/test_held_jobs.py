@@ -3,7 +3,7 @@
 import asyncio
 
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.jobs.claim import NotBegun
 from worker.jobs.held_jobs import HeldJobs
 

@@ -14,7 +14,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.render_queue import SqlCallQueue
 from common.config.settings import load
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.app import run_worker
 
 SECONDS = 120

@@ -13,7 +13,7 @@ from common.config.settings import load
 from common.domain.images.rendition import ImageStatus
 from common.errors import Unavailable
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.app import run_worker
 
 SHUTDOWN_SECONDS = 2

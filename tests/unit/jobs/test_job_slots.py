@@ -16,12 +16,12 @@ from common.domain.images.rendition import AskedBy
 from common.domain.jobs.forecast import needs_job
 from common.domain.jobs.message import JobMessage
 from common.domain.jobs.turn_cost import estimated_seconds
-from tests.support.builders import image
-from tests.support.image_stores import HOUR
-from tests.support.job_runner import new_claimer
-from tests.support.memory_stores import MemoryStores
-from tests.support.stored_rows import take_out
+from tests.support.rows.builders import image
+from tests.support.rows.image_stores import HOUR
+from tests.support.rows.memory_stores import MemoryStores
+from tests.support.rows.stored_rows import take_out
 from tests.support.virtual_time import in_virtual_time
+from tests.support.worlds.job_runner import new_claimer
 
 QUICK = {"width": 640, "height": 480}
 SLOW = {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}

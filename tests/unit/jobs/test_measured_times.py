@@ -10,11 +10,11 @@ import pytest
 from common.domain.images.image import Image
 from common.domain.images.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted
-from tests.support.gateway import ALICE, running
-from tests.support.gateway import World as GatewayWorld
-from tests.support.observability import sampled
+from tests.support.api.gateway import ALICE, running
+from tests.support.api.gateway import World as GatewayWorld
+from tests.support.deployment.observability import sampled
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import BOB, World
+from tests.support.worlds.world import BOB, World
 from worker.jobs import claimed_image
 
 

@@ -26,15 +26,15 @@ from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
-from tests.support import builders
-from tests.support import world as worlds
-from tests.support.builders import failed_image, image_of, rendition_of
-from tests.support.caches import known
-from tests.support.job_runner import process_job
+from tests.support.rows import builders
+from tests.support.rows.builders import failed_image, image_of, rendition_of
+from tests.support.rows.caches import known
+from tests.support.rows.stored_rows import forget_messages, set_image_columns
 from tests.support.spans import recorded
-from tests.support.stored_rows import forget_messages, set_image_columns
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
+from tests.support.worlds import world as worlds
+from tests.support.worlds.job_runner import process_job
+from tests.support.worlds.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 from worker.jobs import claimed_image, end_attempt
 from worker.jobs.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_due
 from worker.jobs.policy import ProcessPolicy

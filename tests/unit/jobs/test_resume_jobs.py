@@ -13,9 +13,9 @@ from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import JobMessage
 from common.errors import Full, PassedOn, RenderInterrupted, Unavailable, Unreadable
 from common.ports.blob_store import Bucket
-from tests.support.job_runner import process_job
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import LEASE, STALE, World
+from tests.support.worlds.job_runner import process_job
+from tests.support.worlds.world import LEASE, STALE, World
 from worker.app import retry_policy
 from worker.jobs.policy import ProcessPolicy
 from worker.jobs.postpone_job import pass_on, postpone

@@ -12,7 +12,7 @@ from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.message import JobMessage
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.app import run_worker
 from worker.jobs import next_claim
 

@@ -8,10 +8,10 @@ import pytest
 from common.domain.processings.quality import same_look
 from common.formats import Format
 from common.formats.photo_detection import is_opaque_and_lossy
-from tests.support.gateway import ALICE, running
-from tests.support.links import CHROME, SMALL, made, signed
-from tests.support.pictures import linear_profile, photo
-from tests.support.stored_rows import set_job_columns
+from tests.support.api.gateway import ALICE, running
+from tests.support.api.links import CHROME, SMALL, made, signed
+from tests.support.files.pictures import linear_profile, photo
+from tests.support.rows.stored_rows import set_job_columns
 from worker.imaging.decoding import libavif  # noqa: F401 - lets Pillow read and save AVIF
 
 

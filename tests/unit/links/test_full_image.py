@@ -3,9 +3,9 @@
 import asyncio
 
 from common.ports.blob_store import Bucket
-from tests.support.gateway import running, slug
-from tests.support.links import signed
-from tests.support.sources import shop
+from tests.support.api.gateway import running, slug
+from tests.support.api.links import signed
+from tests.support.by_path.sources import shop
 from tests.support.virtual_time import in_virtual_time
 
 

@@ -20,9 +20,9 @@ from common.domain.images.rendition import AskedBy, Failure, FailureCode, ImageS
 from common.errors import Unavailable
 from common.ports.blob_store import Blob
 from gateway.links import auto_format, find_picture
-from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, RESULT_SHA256, World, running, slug
-from tests.support.links import CHROME, SMALL, made, render, row_of, signed
-from tests.support.pictures import photo
+from tests.support.api.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, RESULT_SHA256, World, running, slug
+from tests.support.api.links import CHROME, SMALL, made, render, row_of, signed
+from tests.support.files.pictures import photo
 from tests.support.polling import eventually
 
 OTHER_KEY = "ab" * 32

@@ -6,9 +6,9 @@ from common.domain.images.remake import REPAIR_EVERY
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.ports.blob_store import Bucket
-from tests.support.gateway import ALICE
-from tests.support.sources import OLD, TellingRenderer, shop
-from tests.support.stored_rows import set_job_columns
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import OLD, TellingRenderer, shop
+from tests.support.rows.stored_rows import set_job_columns
 
 
 async def link_to(world, image_id, processing):

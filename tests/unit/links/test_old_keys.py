@@ -3,9 +3,10 @@
 import pytest
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
-from tests.support import links, sources
-from tests.support.gateway import running
-from tests.support.observability import sampled
+from tests.support.api import links
+from tests.support.api.gateway import running
+from tests.support.by_path import sources
+from tests.support.deployment.observability import sampled
 
 pytestmark = pytest.mark.parametrize(
     ("keys", "count"), [(f"{'ab' * 16},{DEVELOPMENT_LINK_KEY}", 2), (f"{DEVELOPMENT_LINK_KEY},{'ab' * 16}", 0)]

@@ -7,8 +7,8 @@ from datetime import datetime
 import pytest
 
 from common.domain.ids import uuid7
-from tests.support.gateway import ALICE, RESULT, slug
-from tests.support.links import signed
+from tests.support.api.gateway import ALICE, RESULT, slug
+from tests.support.api.links import signed
 
 STORED = "resize:800|grayscale"
 

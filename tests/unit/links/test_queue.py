@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock, Mock, patch
 import pytest
 
 from gateway.admission.work_bound import BURST_SECONDS, MIN_SECONDS
-from tests.support.gateway import running, unavailable
-from tests.support.links import render, signed
+from tests.support.api.gateway import running, unavailable
+from tests.support.api.links import render, signed
 from tests.support.virtual_time import in_virtual_time, now
 
 

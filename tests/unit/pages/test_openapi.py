@@ -8,7 +8,7 @@ from fastapi import FastAPI
 
 from common.domain.processings.processing import parse
 from gateway.pages.openapi_generators import NO_JSON
-from tests.support.gateway import CONTENTS, ORIGINAL, RESOURCES, World
+from tests.support.api.gateway import CONTENTS, ORIGINAL, RESOURCES, World
 
 IMAGES = "/api/v1/images"
 

@@ -7,7 +7,7 @@ import pytest
 
 from gateway.pages.openapi_generators import NO_JSON
 from gateway.pages.openapi_responses import OWN, WAITING, WITH_LOCATION
-from tests.support.gateway import World
+from tests.support.api.gateway import World
 
 
 @pytest.fixture(scope="module")

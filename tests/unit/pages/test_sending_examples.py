@@ -8,10 +8,10 @@ import pytest
 
 from common.ports.web_client import Download
 from gateway.state import Gateway
-from tests.support.gateway import ADMIN, ALICE, PICTURE, World
-from tests.support.origins import FakeOrigin
-from tests.support.pictures import photo_jpeg
-from tests.support.sources import shop
+from tests.support.api.gateway import ADMIN, ALICE, PICTURE, World
+from tests.support.by_path.origins import FakeOrigin
+from tests.support.by_path.sources import shop
+from tests.support.files.pictures import photo_jpeg
 
 JSON = "application/json"
 FORM = "multipart/form-data"

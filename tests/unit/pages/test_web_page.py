@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from gateway.pages.web_page import FILES
-from tests.support.gateway import World, running
+from tests.support.api.gateway import World, running
 
 
 def told(page: httpx.Response) -> dict[str, Any]:

@@ -14,11 +14,11 @@ from common.errors import PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS
 from gateway import client_wait
-from tests.support import plugins
-from tests.support.gateway import ALICE, BOB, PICTURE, running, slug
-from tests.support.previews import ask
-from tests.support.sources import CAT, OLD, images, made, shop, shown, signed
-from tests.support.variants import objects, small_and_large, watched
+from tests.support.api.gateway import ALICE, BOB, PICTURE, running, slug
+from tests.support.api.previews import ask
+from tests.support.by_path.sources import CAT, OLD, images, made, shop, shown, signed
+from tests.support.by_path.variants import objects, small_and_large, watched
+from tests.support.imaging import plugins
 
 READER = {"Authorization": "Bearer reader-token"}
 PRESETS = {"thumb": "resize:20x20:fill|format:webp"}

@@ -2,7 +2,7 @@
 
 from unittest.mock import ANY
 
-from tests.support.gateway import ALICE, running, slug
+from tests.support.api.gateway import ALICE, running, slug
 
 PROCESSING = "/api/v1/processing"
 PRESETS = {"thumb": "resize:200x200:fill|format:webp"}

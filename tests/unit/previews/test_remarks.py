@@ -1,7 +1,7 @@
 """Why a URL's picture isn't what it seems to ask for."""
 
-from tests.support.previews import ask
-from tests.support.sources import CAT, shop, signed
+from tests.support.api.previews import ask
+from tests.support.by_path.sources import CAT, shop, signed
 
 NOT_REACHED = (
     "The width of 5000 pixels isn't reached, "

@@ -4,9 +4,9 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.support.fake_cloud import KEY, SECRET
-from tests.support.plugins import installed
-from tests.support.sources import CAT, OLD, made, shop, shown, signed
+from tests.support.api.fake_cloud import KEY, SECRET
+from tests.support.by_path.sources import CAT, OLD, made, shop, shown, signed
+from tests.support.imaging.plugins import installed
 
 CLOUDINARY = "/cloudinary/demo/image/upload/{}/cat.jpg"
 URLS = [f"{CAT}?bg-remove=true", CLOUDINARY.format("e_background_removal")]

@@ -12,7 +12,7 @@ from common.domain.steps.output import OUTPUT
 from common.domain.steps.plugin import AbsentStep, PluginStep
 from common.domain.steps.tracing import Move
 from image_processor_client.django.unsigned import needing_signature
-from tests.support.pictures import photo
+from tests.support.files.pictures import photo
 from worker.imaging.steps.drawing import FUNCTIONS, carried_out
 
 ROOT = Path(__file__).parents[3]

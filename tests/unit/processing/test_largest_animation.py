@@ -16,8 +16,8 @@ from common.domain.processings.largest_animation import (
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format
-from tests.support.long_animations import recording, size_and_duration
-from tests.support.rendering import render
+from tests.support.files.long_animations import recording, size_and_duration
+from tests.support.imaging.rendering import render
 
 LIMITS = PictureSettings().limits
 RECORDING = Animation(Format.GIF, (1200, 600), 400, LIMITS, 30)

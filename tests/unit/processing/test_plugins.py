@@ -17,11 +17,12 @@ from common.errors import InvalidProcessing, WrongConfiguration
 from common.formats import Format, Limits
 from common.runtime.plugins import load_plugins
 from image_processor_plugin import Choice, Integer, Step
-from tests.support import links, pictures
-from tests.support.gateway import running, slug
-from tests.support.plugins import Border, Ghost, installed
-from tests.support.sources import CAT, OLD, made, shop, shown, signed
-from tests.support.world import World
+from tests.support.api import links
+from tests.support.api.gateway import running, slug
+from tests.support.by_path.sources import CAT, OLD, made, shop, shown, signed
+from tests.support.files import pictures
+from tests.support.imaging.plugins import Border, Ghost, installed
+from tests.support.worlds.world import World
 
 BORDER = "border:2:ff0000:0.5:flat"
 
@@ -109,7 +110,7 @@ def test_a_wrong_declaration_stops_the_start(change, error):
     ):
         pass
 
-    assert raised.value.detail.startswith("plugin tricks 1.0: tests.support.plugins:Border: ")
+    assert raised.value.detail.startswith("plugin tricks 1.0: tests.support.imaging.plugins:Border: ")
 
 
 def test_a_second_step_that_removes_backgrounds_stops_the_start():

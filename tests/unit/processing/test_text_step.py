@@ -15,7 +15,7 @@ from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded, 
 from common.formats import Format
 from gateway.links.check_link import verify_link
 from image_processor_client import LinkSigner, text
-from tests.support.source_urls import parsed, signed
+from tests.support.by_path.source_urls import parsed, signed
 
 KEY = bytes(16)
 PICTURE = Original(Format.JPEG, (1200, 800))

@@ -16,8 +16,8 @@ from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater,
 from common.formats import Format
 from common.ports.render_calls import RenderRequest
 from common.ports.renderer import FACE_MODELS
-from tests.support.reports import a_report
-from tests.support.world import DISPATCH, World
+from tests.support.rows.reports import a_report
+from tests.support.worlds.world import DISPATCH, World
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.jxl import codec
 from worker.imaging.opening import _decoder_of

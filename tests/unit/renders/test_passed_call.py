@@ -9,7 +9,7 @@ from common.domain.accounts.payer import Payer
 from common.errors import Unavailable
 from gateway.images.passed_call import CHECK_SECONDS, PassedCall
 from gateway.limits import GatewayLimits
-from tests.support.reports import a_report
+from tests.support.rows.reports import a_report
 from tests.support.virtual_time import in_virtual_time
 
 

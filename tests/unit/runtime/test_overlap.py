@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from common.runtime.overlap import overlap
-from tests.support.overlaps import Overlaps, let_others_run
+from tests.support.worlds.overlaps import Overlaps, let_others_run
 
 
 async def test_results_keep_their_order_and_calls_their_limit():

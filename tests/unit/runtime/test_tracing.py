@@ -13,7 +13,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from common.config.settings import load
 from common.observability import tracing
 from common.observability.log_output import configure_logging
-from tests.support.gateway import running
+from tests.support.api.gateway import running
 from tests.support.spans import recorded, tree
 
 

@@ -11,7 +11,7 @@ from common.config.settings import load
 from common.config.source_fields import read_source
 from common.dialects.imgix import times
 from common.errors import InvalidLink
-from tests.support.sources import CAT, NEW, made, shop, shown, signed, status
+from tests.support.by_path.sources import CAT, NEW, made, shop, shown, signed, status
 
 ROOT = Path(__file__).parents[3]
 TIME = "1736089200"

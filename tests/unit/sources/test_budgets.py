@@ -9,8 +9,8 @@ import pytest
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.gateway import GatewaySettings
 from gateway.http.forwarded import client_address
-from tests.support.pictures import photo_jpeg
-from tests.support.sources import CAT, flush, shop, shown, signed
+from tests.support.by_path.sources import CAT, flush, shop, shown, signed
+from tests.support.files.pictures import photo_jpeg
 
 ROOM = "gateway.sources.eviction"
 PROXIES = GatewaySettings(gateway_proxies=["private", "198.51.100.0/24"]).proxy_networks

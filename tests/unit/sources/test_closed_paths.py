@@ -4,8 +4,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.support.gateway import ALICE
-from tests.support.sources import NEW, OLD, shop, status
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import NEW, OLD, shop, status
 
 LINK = "/s/shop/latest.jpg?w=20"
 

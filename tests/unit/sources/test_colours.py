@@ -11,8 +11,8 @@ import pytest
 from PIL import Image, ImageDraw
 
 from common.dialects.thumbnail import Thumbnail
-from tests.support import rendering
-from tests.support.sources import shop
+from tests.support.by_path.sources import shop
+from tests.support.imaging import rendering
 
 INFO = "/imgproxy/info/unsafe/{}/plain/http://127.0.0.1:9/media/a.png"
 

@@ -11,9 +11,22 @@ import pytest
 from common.domain.images.rendition import FailureCode
 from common.errors import OriginRefused, PictureRefused, RateLimited
 from gateway.sources import find_image, look_up_path, recent_failures
-from tests.support.gateway import ALICE, slug
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path.sources import (
+    CAT,
+    DAMAGED,
+    LABELS,
+    NEW,
+    OLD,
+    images,
+    label,
+    labels,
+    made,
+    shop,
+    shown,
+    status,
+)
 from tests.support.polling import eventually
-from tests.support.sources import CAT, DAMAGED, LABELS, NEW, OLD, images, label, labels, made, shop, shown, status
 
 
 @contextmanager

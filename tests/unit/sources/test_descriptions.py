@@ -13,10 +13,10 @@ from structlog.testing import capture_logs
 from common.adapters.rate_limiter import WindowRateLimiter
 from gateway.sources.find_variant import Variants
 from gateway.state import Gateway
-from tests.support.gateway import ALICE, slug
-from tests.support.pdf_sources import office
-from tests.support.pictures import exif_block
-from tests.support.sources import CAT, NEW, OLD, TellingRenderer, flush, images, shop, signed
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path.pdf_sources import office
+from tests.support.by_path.sources import CAT, NEW, OLD, TellingRenderer, flush, images, shop, signed
+from tests.support.files.pictures import exif_block
 
 ADDRESS = "http://127.0.0.1:9/media/cat.jpg"
 JSON = f"{CAT}?fm=json"

@@ -6,8 +6,8 @@ from cli.moving.check_urls.access_log import LogEntry
 from cli.moving.check_urls.recognise import recognised
 from cli.moving.check_urls.verdicts import Judge
 from common.config.source_fields import read_source
-from tests.support.origin_places import origin_at, write
-from tests.support.sources import OLD, shop, signed, status
+from tests.support.by_path.origin_places import origin_at, write
+from tests.support.by_path.sources import OLD, shop, signed, status
 
 ALIAS = "https://shop.example.com/media/"
 CLOUD = {"cloudinary_url": "cloudinary://123:0123456789abcdef0123@demo", "public": True, "owner": "alice"}

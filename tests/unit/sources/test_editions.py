@@ -11,8 +11,8 @@ from common.domain.sources.editions import EDITIONS
 from common.domain.sources.optimizations import Optimizations
 from common.formats import Format
 from gateway.sources.find_variant import VariantRequest
-from tests.support.pictures import photo_jpeg
-from tests.support.variants import another_gateway, watched
+from tests.support.by_path.variants import another_gateway, watched
+from tests.support.files.pictures import photo_jpeg
 
 URL = "/s/shop/a.jpg"
 

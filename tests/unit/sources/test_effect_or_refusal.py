@@ -11,8 +11,8 @@ from common.dialects import Original
 from common.domain.steps import Mirror, Rotate
 from common.errors import RateLimited
 from common.formats import Format
-from tests.support import source_urls
-from tests.support.sources import CAT, shop, shown, signed
+from tests.support.by_path import source_urls
+from tests.support.by_path.sources import CAT, shop, shown, signed
 
 FREE = [
     *("sepia=80", "gam=20", "hue=90", "invert=true", "duotone=navy,red", "monochrome=red", "bri=20", "con=20"),

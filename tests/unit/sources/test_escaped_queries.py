@@ -3,7 +3,7 @@
 import pytest
 
 from common.config.settings import load
-from tests.support.sources import CAT, shop, shown, signed
+from tests.support.by_path.sources import CAT, shop, shown, signed
 
 
 @pytest.mark.parametrize("separator", ["&amp;", "&amp;amp;", "&amp%3B"])

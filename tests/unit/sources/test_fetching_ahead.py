@@ -4,8 +4,8 @@ import asyncio
 from types import SimpleNamespace
 
 from common.ports.render_calls import MAX_CALLS_PER_PROCESS
+from tests.support.by_path.sources import CAT, flush, shop, shown
 from tests.support.polling import eventually
-from tests.support.sources import CAT, flush, shop, shown
 from worker.renders import serve_call
 
 

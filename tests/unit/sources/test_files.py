@@ -14,9 +14,9 @@ from common.domain.sources.file_types import FILE_TYPES
 from common.errors import OriginRefused, Unavailable, WrongConfiguration
 from common.observability.timings import Timings
 from gateway.limits import FILES_OF_A_CLIENT, MAX_FILES
-from tests.support.gateway import slug
-from tests.support.pdf_files import page, pdf
-from tests.support.sources import counted, images, shop, shown, signed, status
+from tests.support.api.gateway import slug
+from tests.support.by_path.sources import counted, images, shop, shown, signed, status
+from tests.support.files.pdf_files import page, pdf
 
 VIDEO = b"\0\0\0\x18ftypmp42" + bytes(range(256)) * 4
 FILM = "/s/shop/film.mp4"

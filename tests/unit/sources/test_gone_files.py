@@ -11,9 +11,9 @@ from cli.server.doctor.finding import Grade
 from common.errors import OriginRefused
 from common.ports.blob_store import Bucket
 from gateway.state import Gateway
-from tests.support.gateway import ALICE
-from tests.support.sources import CAT, LABELS, NEW, OLD, flush, images, label, labels, made, shop, shown, status
-from tests.support.stored_rows import age_copies
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT, LABELS, NEW, OLD, flush, images, label, labels, made, shop, shown, status
+from tests.support.rows.stored_rows import age_copies
 
 DOG = "/s/shop/dog.jpg?w=32"
 OLD_CAT = made(OLD, "resize:32|quality:80")

@@ -8,10 +8,10 @@ import pytest
 from PIL import Image, ImageOps
 
 from common.adapters.rate_limiter import WindowRateLimiter
-from tests.support.origins import FakeOrigin
-from tests.support.pictures import photo_jpeg
-from tests.support.rendering import image
-from tests.support.sources import NEW, images, shop, shown, signed
+from tests.support.by_path.origins import FakeOrigin
+from tests.support.by_path.sources import NEW, images, shop, shown, signed
+from tests.support.files.pictures import photo_jpeg
+from tests.support.imaging.rendering import image
 
 KEYS = {"imgproxy_key": b"key".hex(), "imgproxy_salt": b"salt".hex()}
 MEDIA = "http://127.0.0.1:9/media/"

@@ -13,7 +13,7 @@ from uuid import UUID
 import pytest
 from structlog.testing import capture_logs
 
-from cli.embedded.check_objects import check_objects
+from cli.one_process.check_objects import check_objects
 from cli.pictures.renditions.add_to_all import ORIGIN_UNREACHABLE, add_to_all
 from cli.pictures.renditions.selection import Selection
 from common.adapters.configured_sources import ConfiguredSources
@@ -23,10 +23,10 @@ from common.domain.processings.processing import parse
 from common.errors import FileLost
 from common.ports.blob_store import CHUNK_BYTES, Bucket
 from gateway.images.copy_files import opened_in_folder, read_start
-from tests.support.archives import files_in, url_of
-from tests.support.gateway import ALICE
-from tests.support.pictures import photo_jpeg
-from tests.support.sources import CAT, KEY, NEW, OLD, images, made, shop, shown, signed
+from tests.support.api.archives import files_in, url_of
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT, KEY, NEW, OLD, images, made, shop, shown, signed
+from tests.support.files.pictures import photo_jpeg
 from worker.upkeep.sweep import sweep
 
 SIZE = "resize:32"

@@ -10,10 +10,10 @@ import pytest
 
 from common.ports.blob_store import Bucket
 from gateway.images import variant_files
-from tests.support.gateway import ALICE
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT
+from tests.support.by_path.variants import another_gateway, objects, watched
 from tests.support.polling import eventually
-from tests.support.sources import CAT
-from tests.support.variants import another_gateway, objects, watched
 
 URL = f"{CAT}?w=32"
 PICTURE = random.Random(2).randbytes(1_500_000)

@@ -15,9 +15,9 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.processings.processing import MAX_STEPS, parse
 from common.domain.sources.optimizations import Optimizations
 from common.errors import RateLimited, Unavailable
-from tests.support.pictures import photo
-from tests.support.sources import CAT, shown, signed
-from tests.support.variants import another_gateway, watched
+from tests.support.by_path.sources import CAT, shown, signed
+from tests.support.by_path.variants import another_gateway, watched
+from tests.support.files.pictures import photo
 
 BROWSER = "image/avif,image/webp,image/*,*/*;q=0.8"
 ADDRESS = "http://127.0.0.1:9/media/"

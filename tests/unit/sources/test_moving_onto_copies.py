@@ -5,8 +5,8 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.support.gateway import ALICE, slug
-from tests.support.sources import DAMAGED, NEW, OLD, made, shop, shown
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path.sources import DAMAGED, NEW, OLD, made, shop, shown
 
 KEY = "shop/cat.jpg"
 ways = pytest.mark.parametrize(

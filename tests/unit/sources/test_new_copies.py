@@ -13,8 +13,8 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.ports.blob_store import Bucket
 from gateway.sources.download_file import IN_PLACE_BYTES
 from gateway.state import Gateway
-from tests.support.disturbed import Down, Failing
-from tests.support.sources import CAT, LABELS, OLD, flush, images, label, labels, made, shop, shown, status
+from tests.support.by_path.sources import CAT, LABELS, OLD, flush, images, label, labels, made, shop, shown, status
+from tests.support.worlds.disturbed import Down, Failing
 
 
 def uploads(world):

@@ -8,9 +8,9 @@ import pytest
 
 from common.adapters.origins.folder import FolderOrigin
 from gateway.state import Gateway
-from tests.support.pictures import photo_jpeg
-from tests.support.sources import DAMAGED, LABELS, NEW, OLD, flush, label, labels, made, shop, shown, status
-from tests.support.stored_rows import age_copies
+from tests.support.by_path.sources import DAMAGED, LABELS, NEW, OLD, flush, label, labels, made, shop, shown, status
+from tests.support.files.pictures import photo_jpeg
+from tests.support.rows.stored_rows import age_copies
 
 OLD_CAT = made(OLD, "resize:32|quality:80")
 NEW_CAT = made(NEW, "resize:32|quality:80")

@@ -5,7 +5,7 @@ tests/contract/test_fetch_order.py tries many more orders.
 
 import pytest
 
-from tests.support.held_fetches import FAILING, GONE, held_service, outcome
+from tests.support.by_path.held_fetches import FAILING, GONE, held_service, outcome
 
 
 @pytest.fixture

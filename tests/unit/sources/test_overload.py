@@ -8,9 +8,9 @@ from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
 from gateway.sources.pace_lookups import MAX_TOGETHER
-from tests.support.origins import FakeOrigin
-from tests.support.sources import OLD, images, shop, signed, status
-from tests.support.variants import another_gateway
+from tests.support.by_path.origins import FakeOrigin
+from tests.support.by_path.sources import OLD, images, shop, signed, status
+from tests.support.by_path.variants import another_gateway
 from tests.support.virtual_time import in_virtual_time
 
 

@@ -16,10 +16,10 @@ import pytest
 from common.domain.sources.source import Source, SourcePath
 from gateway.sources import find_image, look_up_path, recent_failures, records
 from gateway.state import Gateway
-from tests.support.gateway import ALICE
-from tests.support.pictures import photo_jpeg
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT, NEW, OLD, made, shop
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.support.sources import CAT, NEW, OLD, made, shop
 
 KEY = "shop/cat.jpg"
 UPLOADED = photo_jpeg(40, 30)

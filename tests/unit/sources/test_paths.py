@@ -6,8 +6,8 @@ import pytest
 
 from common.config.settings import load
 from common.errors import WrongConfiguration
-from tests.support.gateway import ALICE
-from tests.support.sources import NEW, OLD, images, made, shop, shown, signed
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import NEW, OLD, images, made, shop, shown, signed
 
 ORIGIN = "http://127.0.0.1:9/media/"
 

@@ -12,10 +12,10 @@ from common.domain.images.rendition import FailureCode, Measured
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format
-from tests.support import vector_urls as urls
-from tests.support.gateway import ALICE, slug
-from tests.support.pdf_sources import MANUAL, PDF, office
-from tests.support.sources import made, shown, signed
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path import vector_urls as urls
+from tests.support.by_path.pdf_sources import MANUAL, PDF, office
+from tests.support.by_path.sources import made, shown, signed
 
 PORTRAIT = Original(Format.PDF, (794, 1123))
 

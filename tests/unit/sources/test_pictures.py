@@ -19,9 +19,8 @@ from common.errors import RateLimited
 from gateway.images import new_files
 from gateway.images.delete_image import delete_image
 from gateway.sources import find_image
-from tests.support.gateway import ALICE, slug
-from tests.support.polling import eventually
-from tests.support.sources import (
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path.sources import (
     CAT,
     DAMAGED,
     NEW,
@@ -33,6 +32,7 @@ from tests.support.sources import (
     shown,
     signed,
 )
+from tests.support.polling import eventually
 
 
 async def test_first_requests_in_many_sizes_share_one_fetch_and_one_image():

@@ -4,9 +4,9 @@ import pytest
 
 from common.adapters.origins.folder import FolderOrigin
 from common.config.settings import load
-from tests.support.gateway import ALICE
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT, NEW, OLD, images, shop, shown, signed, status
 from tests.support.settings import empty_folder, refusal  # noqa: F401 - a fixture
-from tests.support.sources import CAT, NEW, OLD, images, shop, shown, signed, status
 
 MARKED = {"origin": "http://localhost/a/", "public": True, "defaults": "mark=logo.png"}
 AREA = "steps=redact:9x9%2B0%2B0"

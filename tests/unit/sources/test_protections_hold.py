@@ -27,9 +27,9 @@ from common.domain.steps import Crop, Redact, Text
 from common.domain.visibility.hiding import path_bindings
 from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from common.formats import Format
-from tests.support.rendering import render
+from tests.support.by_path.unsigned_urls import IMGPROXY_PRESETS, KEYS, ORIGIN, PRESETS, VALUES, random_url, signed
+from tests.support.imaging.rendering import render
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
-from tests.support.unsigned_urls import IMGPROXY_PRESETS, KEYS, ORIGIN, PRESETS, VALUES, random_url, signed
 
 URLS = int(os.environ.get("PROTECTED_URLS", "900"))
 SIZE = (120, 80)

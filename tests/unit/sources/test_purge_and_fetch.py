@@ -1,8 +1,8 @@
 """A purge with `fetch`, which asks the origin at once."""
 
 from common.domain.sources.source import DIGEST_MARK
-from tests.support.gateway import ADMIN, ALICE, BOB, slug
-from tests.support.sources import CAT, NEW, flush, images, shop, shown, signed
+from tests.support.api.gateway import ADMIN, ALICE, BOB, slug
+from tests.support.by_path.sources import CAT, NEW, flush, images, shop, shown, signed
 
 
 async def copy_in(world, url=f"{CAT}?w=32"):

@@ -15,9 +15,9 @@ from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports.event_log import BEGINNING
 from gateway.app import create_app
 from gateway.sources import purge_path
-from tests.support.gateway import ADMIN, ALICE, BOB, slug
-from tests.support.pictures import photo_jpeg
-from tests.support.sources import CAT, DAMAGED, KEY, NEW, OLD, flush, images, made, shop, shown, signed
+from tests.support.api.gateway import ADMIN, ALICE, BOB, slug
+from tests.support.by_path.sources import CAT, DAMAGED, KEY, NEW, OLD, flush, images, made, shop, shown, signed
+from tests.support.files.pictures import photo_jpeg
 
 ORIGIN = "http://127.0.0.1:9/media"
 CAT_TAG = key_tag(KEY, "alice", "shop/cat.jpg")

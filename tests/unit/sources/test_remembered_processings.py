@@ -5,8 +5,8 @@ import pytest
 from common.config.settings import load
 from common.dialects import Original
 from common.formats import Format
-from tests.support.gateway import ALICE
-from tests.support.sources import NEW, OLD, images, made, shop, shown, signed, status
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import NEW, OLD, images, made, shop, shown, signed, status
 
 URLS = [
     "/s/web/{file}?w={width}",

@@ -11,9 +11,9 @@ from common.domain.images.rendition import Failure, FailureCode, Measured
 from common.domain.jobs.job import Lane
 from common.domain.jobs.report import Tally
 from common.ports.render_calls import RenderedPicture, RenderRequest
-from tests.support.pictures import photo_jpeg
+from tests.support.by_path.sources import CAT, shop, shown, signed, status
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.support.sources import CAT, shop, shown, signed, status
 from worker.pool.renderer import RenderPool
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer

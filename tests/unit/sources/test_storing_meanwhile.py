@@ -13,9 +13,9 @@ from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from gateway.images import new_files
 from gateway.state import Gateway
-from tests.support.gateway import ALICE
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT, OLD, flush, images, label, made, shop, shown
 from tests.support.polling import eventually
-from tests.support.sources import CAT, OLD, flush, images, label, made, shop, shown
 
 LARGE = OLD + bytes(SMALL_BYTES)
 

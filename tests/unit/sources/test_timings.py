@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
-from tests.support.sources import CAT, counted, shop, signed
+from tests.support.by_path.sources import CAT, counted, shop, signed
 
 
 def stages(response):

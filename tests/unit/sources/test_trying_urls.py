@@ -5,9 +5,9 @@ import pytest
 from common.config.source_fields import TrialSource
 from common.domain.accounts.demo_accounts import subject_of
 from common.domain.accounts.principal import Principal
-from tests.support.gateway import BOB, slug
-from tests.support.previews import ask
-from tests.support.sources import CAT, OLD, made, shop, shown, signed
+from tests.support.api.gateway import BOB, slug
+from tests.support.api.previews import ask
+from tests.support.by_path.sources import CAT, OLD, made, shop, shown, signed
 
 DEMO = {"Authorization": "Bearer demo-token"}
 ORIGIN = "http://127.0.0.1:9/media/"

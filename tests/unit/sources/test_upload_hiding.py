@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.gateway import ALICE, slug
-from tests.support.pictures import photo_jpeg
-from tests.support.sources import CAT, NEW, images, shop, shown, signed, status
+from tests.support.api.gateway import ALICE, slug
+from tests.support.by_path.sources import CAT, NEW, images, shop, shown, signed, status
+from tests.support.files.pictures import photo_jpeg
 
 AREA = "redact:10x10+4+6:000000"
 URL = "/s/shop/plate.jpg"

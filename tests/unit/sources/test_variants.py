@@ -26,11 +26,8 @@ from common.ports.blob_store import Bucket
 from gateway.images import new_files
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from gateway.sources import recent_failures
-from tests.support.fakes import FakeRenderer
-from tests.support.gateway import ALICE, slug, unavailable
-from tests.support.pictures import photo, saved
-from tests.support.polling import eventually
-from tests.support.sources import (
+from tests.support.api.gateway import ALICE, slug, unavailable
+from tests.support.by_path.sources import (
     CAT,
     DAMAGED,
     KEY,
@@ -45,7 +42,10 @@ from tests.support.sources import (
     signed,
     status,
 )
-from tests.support.variants import LARGE, another_gateway, objects, small_and_large, watched
+from tests.support.by_path.variants import LARGE, another_gateway, objects, small_and_large, watched
+from tests.support.files.pictures import photo, saved
+from tests.support.polling import eventually
+from tests.support.worlds.fakes import FakeRenderer
 
 URL = f"{CAT}?w=32"
 MADE = made(OLD, "resize:32|quality:80")

@@ -15,12 +15,12 @@ from common.domain.images.rendition import FailureCode
 from common.domain.processings.processing import parse
 from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
-from tests.support.fakes import FakeRenderer
-from tests.support.gateway import ALICE
-from tests.support.pictures import photo_jpeg
+from tests.support.api.gateway import ALICE
+from tests.support.by_path.sources import CAT, TellingRenderer, images, shop, shown, signed
+from tests.support.by_path.watermark_urls import ADDRESS, CONFIG, LOGO, PHOTO, parser
+from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.support.sources import CAT, TellingRenderer, images, shop, shown, signed
-from tests.support.watermark_urls import ADDRESS, CONFIG, LOGO, PHOTO, parser
+from tests.support.worlds.fakes import FakeRenderer
 
 
 def short(processing):

@@ -14,11 +14,11 @@ from common.domain.jobs import abilities
 from common.domain.jobs.job import RetryPolicy
 from common.errors import Unavailable
 from common.ports.renderer import FACE_MODELS
-from tests.support.face_models import put_models, use_small_models
-from tests.support.gateway import ALICE, running
-from tests.support.sources import CAT, shop, signed, status
-from tests.support.variants import LARGE, another_gateway, objects, small_and_large, watched
-from tests.support.world import World
+from tests.support.api.gateway import ALICE, running
+from tests.support.by_path.sources import CAT, shop, signed, status
+from tests.support.by_path.variants import LARGE, another_gateway, objects, small_and_large, watched
+from tests.support.imaging.face_models import put_models, use_small_models
+from tests.support.worlds.world import World
 
 FACE = "resize:20x20:fill:face"
 

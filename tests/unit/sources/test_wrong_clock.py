@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from gateway.sources import fetch_copy
-from tests.support.sources import DAMAGED, NEW, OLD, made, shop, shown
+from tests.support.by_path.sources import DAMAGED, NEW, OLD, made, shop, shown
 
 
 @pytest.mark.parametrize(

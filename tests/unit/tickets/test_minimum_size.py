@@ -8,9 +8,9 @@ import pytest
 from PIL import ExifTags, Image
 
 from common.ports.renderer import Measured
-from tests.support.gateway import ALICE, slug
-from tests.support.stored_rows import set_ticket_columns
-from tests.support.tickets import TICKETS, send, ticket
+from tests.support.api.gateway import ALICE, slug
+from tests.support.api.tickets import TICKETS, send, ticket
+from tests.support.rows.stored_rows import set_ticket_columns
 
 TOO_SMALL = (422, "validation")
 QUARTER_TURN = 6

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
-from tests.support.direct_uploads import UPLOADS, announcement
-from tests.support.gateway import ALICE, PICTURE, running, slug
-from tests.support.tickets import TICKETS, send, ticket
+from tests.support.api.direct_uploads import UPLOADS, announcement
+from tests.support.api.gateway import ALICE, PICTURE, running, slug
+from tests.support.api.tickets import TICKETS, send, ticket
 
 FORM = {"Content-Type": "multipart/form-data; boundary=mark"}
 

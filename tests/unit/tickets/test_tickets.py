@@ -13,9 +13,9 @@ from structlog.testing import capture_logs
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.resources import ImageResource, ImageResult, RenditionResource
 from gateway.tickets.routes.tickets import _public
-from tests.support.gateway import ALICE, PICTURE, running, slug, unavailable
-from tests.support.stored_rows import set_ticket_columns
-from tests.support.tickets import TICKETS, send, ticket
+from tests.support.api.gateway import ALICE, PICTURE, running, slug, unavailable
+from tests.support.api.tickets import TICKETS, send, ticket
+from tests.support.rows.stored_rows import set_ticket_columns
 
 
 async def test_the_image_is_the_backends_and_the_ticket_decides(world):

@@ -17,7 +17,7 @@ from common.usecases import check_dependencies
 from common.usecases.check_dependencies import Dependencies, Readiness
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.app import create_health_app
 
 LIMIT = 0.1

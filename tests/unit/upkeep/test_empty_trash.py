@@ -10,7 +10,7 @@ from common.domain.images.change import Change
 from common.domain.images.image import Retention
 from common.domain.images.rendition import ImageStatus
 from common.domain.processings.processing import parse
-from tests.support.world import RENDITIONS, World
+from tests.support.worlds.world import RENDITIONS, World
 from worker.upkeep.expire_images import empty_trash, expire_images
 
 DAY = timedelta(days=1)

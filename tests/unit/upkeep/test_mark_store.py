@@ -12,7 +12,7 @@ from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from common.usecases.mark_store import Ownership, check_store_at_start, claim_store, read_ownership
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.upkeep.do_chores import UpkeepPolicy, sweep_if_due
 
 POLICY = UpkeepPolicy(sweep_every=timedelta(0), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=1))

@@ -21,9 +21,9 @@ from common.domain.jobs.message import JobMessage
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.render_calls import MeasureRequest
 from gateway.state import Gateway
-from tests.support.reports import a_report
-from tests.support.stored_rows import set_job_columns
-from tests.support.world import STALE, World
+from tests.support.rows.reports import a_report
+from tests.support.rows.stored_rows import set_job_columns
+from tests.support.worlds.world import STALE, World
 from worker.upkeep.measure_backlog import measure
 
 
@@ -199,9 +199,9 @@ async def test_how_many_attempts_an_image_took(world: World) -> None:
 
 async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
     from common.domain.jobs.message import JobMessage
-    from tests.support.job_runner import new_claimer, process_job
     from tests.support.polling import eventually
-    from tests.support.world import RETRY
+    from tests.support.worlds.job_runner import new_claimer, process_job
+    from tests.support.worlds.world import RETRY
     from worker.jobs.policy import ProcessPolicy
 
     world = World(tmp_path)

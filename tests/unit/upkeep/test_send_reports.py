@@ -7,10 +7,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from common.config.settings import load
-from tests.support.sources import CAT, shop, shown
-from tests.support.spies import first_arguments, spy_on
+from tests.support.by_path.sources import CAT, shop, shown
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import World
+from tests.support.worlds.spies import first_arguments, spy_on
+from tests.support.worlds.world import World
 from worker.app import run_worker
 
 

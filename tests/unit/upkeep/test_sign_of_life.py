@@ -14,7 +14,7 @@ from common.domain.sign_of_life import Hold
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket, sign_key
 from common.usecases.mark_store import write_claim
-from tests.support.fakes import FakeBlobStore
+from tests.support.worlds.fakes import FakeBlobStore
 
 ROUND = timedelta(seconds=10)
 MINUTE = 6

@@ -27,11 +27,11 @@ from common.ports.variant_store import VariantUse
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.mark_store import is_marker
 from gateway.images.delete_image import delete_image
-from tests.support.builders import image_of
-from tests.support.disturbed import Disturbed, Failing
-from tests.support.overlaps import Overlaps
-from tests.support.stored_rows import put_back, set_image_columns, set_job_columns, take_out
-from tests.support.world import ALICE, World
+from tests.support.rows.builders import image_of
+from tests.support.rows.stored_rows import put_back, set_image_columns, set_job_columns, take_out
+from tests.support.worlds.disturbed import Disturbed, Failing
+from tests.support.worlds.overlaps import Overlaps
+from tests.support.worlds.world import ALICE, World
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores, sweep_if_due
 from worker.upkeep.expire_images import expire_images
 from worker.upkeep.survey import Findings

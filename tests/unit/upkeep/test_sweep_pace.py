@@ -10,7 +10,7 @@ from common.config.settings import load
 from common.domain.ids import uuid7
 from common.ports.blob_store import Bucket
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import World
+from tests.support.worlds.world import World
 from worker.app import run_worker, upkeep_policy
 from worker.upkeep.do_chores import sweep_if_due
 

@@ -13,10 +13,10 @@ from prometheus_client import REGISTRY
 from common.config.settings import Settings, load
 from common.domain.images.rendition import ImageStatus
 from common.errors import Unavailable
-from tests.support.reports import a_report
-from tests.support.spies import spy_on
+from tests.support.rows.reports import a_report
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import World
+from tests.support.worlds.spies import spy_on
+from tests.support.worlds.world import World
 from worker.app import run_worker
 
 REFUSED = Unavailable("object store", "refused")

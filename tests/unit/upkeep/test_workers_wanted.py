@@ -3,8 +3,8 @@
 import pytest
 
 from common.domain.jobs.scaling import estimate_need
-from tests.support.reports import a_report
-from tests.support.simulated_autoscaler import MIN_REPLICAS, Cluster
+from tests.support.deployment.simulated_autoscaler import MIN_REPLICAS, Cluster
+from tests.support.rows.reports import a_report
 from tests.support.virtual_time import run
 
 LOADS = {"slow paths": (1, 3, True), "quick paths": (2.5, 1, True), "uploads": (1, 3, False)}

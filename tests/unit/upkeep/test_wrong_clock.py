@@ -11,8 +11,8 @@ from common.config.settings import Settings
 from common.domain.images.change import Change
 from common.domain.images.rendition import ImageStatus
 from common.ports.audit_log import AuditFilter
-from tests.support.audit_entries import an_entry
-from tests.support.world import World
+from tests.support.rows.audit_entries import an_entry
+from tests.support.worlds.world import World
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 

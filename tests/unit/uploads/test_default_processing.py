@@ -8,7 +8,7 @@ from PIL import Image
 
 from common.config.settings import Settings
 from common.domain.ids import uuid7
-from tests.support.gateway import ALICE, DEFAULTS, PICTURE, running, slug
+from tests.support.api.gateway import ALICE, DEFAULTS, PICTURE, running, slug
 from worker.app import upkeep_policy
 
 ONCE = ALICE | {"Idempotency-Key": "one"}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.gateway import ALICE, PICTURE, slug
+from tests.support.api.gateway import ALICE, PICTURE, slug
 
 
 @pytest.mark.parametrize("key", ["", "x" * 256], ids=["empty", "too long"])

@@ -9,10 +9,10 @@ import pytest
 from common.formats import Limits
 from common.formats.check_upload import WINDOW_BYTES, FileWindow, inspect
 from common.formats.png import SIGNATURE, chunk_of
-from tests.support.gateway import PICTURE, running, slug
-from tests.support.replacements import announce, directly
-from tests.support.stored_rows import set_ticket_columns
-from tests.support.tickets import send, ticket
+from tests.support.api.gateway import PICTURE, running, slug
+from tests.support.api.replacements import announce, directly
+from tests.support.api.tickets import send, ticket
+from tests.support.rows.stored_rows import set_ticket_columns
 
 LARGE = PICTURE.ljust(8192, b"\0")
 

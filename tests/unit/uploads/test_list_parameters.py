@@ -3,7 +3,7 @@
 import pytest
 
 from gateway.cloudinary.fields import Fields
-from tests.support.gateway import ALICE, PICTURE
+from tests.support.api.gateway import ALICE, PICTURE
 
 
 async def test_a_form_from_axios(world):

@@ -9,8 +9,8 @@ import pytest
 from common.domain.images.rendition import Failure
 from common.errors import PictureRefused
 from common.formats import Limits, samples
-from tests.support.gateway import running
-from tests.support.tickets import send, ticket
+from tests.support.api.gateway import running
+from tests.support.api.tickets import send, ticket
 from worker.imaging.opening import measure
 from worker.pool.files import Files
 

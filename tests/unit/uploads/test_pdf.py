@@ -8,10 +8,10 @@ import pytest
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.jobs.job import Lane
 from common.ports.render_calls import MEASURE_SECONDS
-from tests.support.gateway import ALICE, ORIGINAL, slug
-from tests.support.pdf_sources import LOCKED, MANUAL, PDF, SLOW, office
-from tests.support.sources import CAT, images, made, report_cost, shown, signed
-from tests.support.tickets import send, ticket
+from tests.support.api.gateway import ALICE, ORIGINAL, slug
+from tests.support.api.tickets import send, ticket
+from tests.support.by_path.pdf_sources import LOCKED, MANUAL, PDF, SLOW, office
+from tests.support.by_path.sources import CAT, images, made, report_cost, shown, signed
 
 
 def turn_pdf_off(world):

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 from common.errors import Unavailable
 from common.usecases.publish_job import publish
-from tests.support.builders import failed_image
+from tests.support.rows.builders import failed_image
 from tests.support.virtual_time import in_virtual_time, now
 
 

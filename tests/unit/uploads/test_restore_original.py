@@ -7,12 +7,12 @@ import pytest
 
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
-from tests.support.fake_cloud import BLUE, RED, cloud
-from tests.support.fake_cloud import same_second as same_second
-from tests.support.gateway import ALICE, ORIGINAL
-from tests.support.replacements import IMAGE, KEY, announce, directly, final
-from tests.support.sources import OLD, made, shop, shown, status
-from tests.support.tickets import send, ticket
+from tests.support.api.fake_cloud import BLUE, RED, cloud
+from tests.support.api.fake_cloud import same_second as same_second
+from tests.support.api.gateway import ALICE, ORIGINAL
+from tests.support.api.replacements import IMAGE, KEY, announce, directly, final
+from tests.support.api.tickets import send, ticket
+from tests.support.by_path.sources import OLD, made, shop, shown, status
 
 ONCE = {"Idempotency-Key": "once"}
 

@@ -6,7 +6,7 @@ from uuid import UUID
 import pytest
 
 from common.domain.accounts.ticket import INCOMING
-from tests.support.gateway import ALICE, PICTURE, slug
+from tests.support.api.gateway import ALICE, PICTURE, slug
 
 KEY = "people/42.jpg"
 REDACT = "redact:10x10+0+0"

@@ -19,7 +19,7 @@ from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import ADMIN, ALICE, BOB, STALE, World, submitted
+from tests.support.worlds.world import ADMIN, ALICE, BOB, STALE, World, submitted
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ from uuid import UUID
 import pytest
 
 from gateway.http.filenames import content_disposition
-from tests.support.gateway import ALICE, slug
-from tests.support.links import CHROME, render, signed
-from tests.support.tickets import send, ticket
+from tests.support.api.gateway import ALICE, slug
+from tests.support.api.links import CHROME, render, signed
+from tests.support.api.tickets import send, ticket
 
 SVG = "image/svg+xml"
 LOGO = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="20"><rect width="40" height="20"/></svg>'

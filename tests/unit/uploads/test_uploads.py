@@ -19,10 +19,10 @@ from common.domain.images.rendition import ImageStatus
 from common.domain.processings.processing import DEFAULT
 from common.errors import UnsupportedMedia
 from common.ports.blob_store import IN_MEMORY_BYTES
-from tests.support.builders import image_of
-from tests.support.gateway import ADMIN, ALICE, PICTURE, World, running, slug, unavailable
-from tests.support.hostile_files import apng
-from tests.support.pictures import huge_header_png, photo_png
+from tests.support.api.gateway import ADMIN, ALICE, PICTURE, World, running, slug, unavailable
+from tests.support.files.hostile_files import apng
+from tests.support.files.pictures import huge_header_png, photo_png
+from tests.support.rows.builders import image_of
 
 LIMIT = 10_485_760
 LONG = apng((800, 800), [(0, 0, 800, 800)] * 300)

@@ -16,11 +16,11 @@ from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits, samples
 from common.formats.check_upload import recognize
 from common.ports.render_calls import MeasureRequest
-from tests.support import vector_urls as urls
-from tests.support.gateway import ORIGINAL
-from tests.support.hostile_files import tiff
-from tests.support.sources import CAT, shop, signed
-from tests.support.tickets import send, ticket
+from tests.support.api.gateway import ORIGINAL
+from tests.support.api.tickets import send, ticket
+from tests.support.by_path import vector_urls as urls
+from tests.support.by_path.sources import CAT, shop, signed
+from tests.support.files.hostile_files import tiff
 from worker.imaging.opening import measure
 from worker.pool.files import Files
 

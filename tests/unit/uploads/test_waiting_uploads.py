@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from common.errors import ImageNotFound, Unavailable
-from tests.support.gateway import ALICE, PICTURE, running
+from tests.support.api.gateway import ALICE, PICTURE, running
 from tests.support.virtual_time import in_virtual_time, now
 
 

@@ -8,7 +8,7 @@ import pytest
 from common.domain.images.label_checks import checked_time
 from common.errors import InvalidParameter
 from image_processor_client import AsyncClient, Refused, SourceUrls
-from tests.support.gateway import ALICE, PICTURE, running
+from tests.support.api.gateway import ALICE, PICTURE, running
 
 START = "2090-01-31T17:00:00Z"
 FILE = {"image": ("cat.jpg", PICTURE)}

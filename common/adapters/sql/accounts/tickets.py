@@ -17,7 +17,7 @@ from common.adapters.sql.accounts.api_keys import has_key_ended
 from common.adapters.sql.accounts.tables import TICKETS
 from common.adapters.sql.columns import Row, UtcDateTime, first_as, first_or_none
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images.owner_limits import check_quota, lock_quota
+from common.adapters.sql.images.adding.owner_limits import check_quota, lock_quota
 from common.domain.accounts.api_key import ApiKey
 from common.domain.accounts.ticket import ENDED, LATE_UPLOADS, Ticket, TicketUsage
 from common.errors import TicketExpired

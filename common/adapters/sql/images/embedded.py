@@ -14,9 +14,9 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.images.conversions import to_upload
 from common.adapters.sql.images.embedded_columns import embedded_columns
+from common.adapters.sql.images.listing.paging import written_out
+from common.adapters.sql.images.listing.rare_images import is_among
 from common.adapters.sql.images.locks import locking_free
-from common.adapters.sql.images.paging import written_out
-from common.adapters.sql.images.rare_images import is_among
 from common.adapters.sql.images.rows import telling_jobs
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.index_order import InIndexOrder

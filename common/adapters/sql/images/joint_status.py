@@ -4,7 +4,7 @@ from functools import cache
 
 from sqlalchemy import ColumnElement, case, func, select
 
-from common.adapters.sql.images.paging import written_out
+from common.adapters.sql.images.listing.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.states import status_in

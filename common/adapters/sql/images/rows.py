@@ -16,10 +16,10 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidation, write_invalidations
-from common.adapters.sql.images.closed_files import remember_deleted
+from common.adapters.sql.images.changing.deletions import deletion_rows, inserting_deletions
 from common.adapters.sql.images.conversions import new_rendition_row, to_image, to_images, to_jobs, to_upload
-from common.adapters.sql.images.deletions import deletion_rows, inserting_deletions
 from common.adapters.sql.images.joins import of_image, select_images, select_jobs
+from common.adapters.sql.images.keys.closed_files import remember_deleted
 from common.adapters.sql.images.locks import locking
 from common.adapters.sql.images.tables import IMAGES, KEYS, RENDITIONS, UPLOAD_FIRST
 from common.adapters.sql.index_order import unindexed

@@ -23,12 +23,16 @@ from common.adapters.sql.accounts.tickets import use_ticket
 from common.adapters.sql.columns import first_as
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.oldest_snapshot import oldest_snapshot
-from common.adapters.sql.images.changes import ImageChanger
+from common.adapters.sql.images.adding.new_images import ImageInserter
+from common.adapters.sql.images.adding.owner_limits import OwnerLimiter
+from common.adapters.sql.images.adding.upload_quota import UploadQuota
+from common.adapters.sql.images.changing.changes import ImageChanger
+from common.adapters.sql.images.changing.deletions import PendingDeletions, deletion_rows, inserting_deletions
 from common.adapters.sql.images.conversions import new_image_row, to_images, to_joined_job, to_upload
-from common.adapters.sql.images.deletions import PendingDeletions, deletion_rows, inserting_deletions
-from common.adapters.sql.images.focus_followers import queue_followers
-from common.adapters.sql.images.hidden_files import find_hidden_file
-from common.adapters.sql.images.image_keys import (
+from common.adapters.sql.images.hiding.hidden_files import find_hidden_file
+from common.adapters.sql.images.hiding.takedown_traces import bearing_marks, find_traces
+from common.adapters.sql.images.hiding.takedowns import Takedowns
+from common.adapters.sql.images.keys.image_keys import (
     allow_uncovering,
     confirm_stored,
     give_way,
@@ -36,14 +40,10 @@ from common.adapters.sql.images.image_keys import (
     lock_waiting_version,
     waiting_upload,
 )
-from common.adapters.sql.images.new_images import ImageInserter
-from common.adapters.sql.images.owner_limits import OwnerLimiter
-from common.adapters.sql.images.placeholders import PlaceholderLender
+from common.adapters.sql.images.pictures.focus_followers import queue_followers
+from common.adapters.sql.images.pictures.placeholders import PlaceholderLender
 from common.adapters.sql.images.rows import read_image, selecting_image, selecting_job
 from common.adapters.sql.images.tables import IMAGES, KEY_LIFE, KEYS
-from common.adapters.sql.images.takedown_traces import bearing_marks, find_traces
-from common.adapters.sql.images.takedowns import Takedowns
-from common.adapters.sql.images.upload_quota import UploadQuota
 from common.adapters.sql.images.viewed import ViewedImages
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.states import OF_IMAGE

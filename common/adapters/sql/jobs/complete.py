@@ -12,8 +12,8 @@ from sqlalchemy import BindParameter, ColumnElement, Update, bindparam, case, se
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import OF_RESULT
-from common.adapters.sql.images.image_keys import IS_PLAIN
 from common.adapters.sql.images.joins import has_others
+from common.adapters.sql.images.keys.image_keys import IS_PLAIN
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.states import HAS_JOB, completed_columns, is_one_of

@@ -11,7 +11,7 @@ from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import to_joined_job
 from common.adapters.sql.images.joins import select_jobs
-from common.adapters.sql.images.paging import written_out
+from common.adapters.sql.images.listing.paging import written_out
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey, unindexed
 from common.adapters.sql.jobs.states import HAS_FAILED, HAS_JOB, HAS_LANE, NEEDS_DISPATCH, listed_state

@@ -10,8 +10,8 @@ from functools import cache, partial
 from uuid import UUID
 
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images.image_keys import IS_PLAIN, end_replacement_job
-from common.adapters.sql.images.placeholders import PlaceholderLender
+from common.adapters.sql.images.keys.image_keys import IS_PLAIN, end_replacement_job
+from common.adapters.sql.images.pictures.placeholders import PlaceholderLender
 from common.adapters.sql.jobs import scheduler
 from common.adapters.sql.jobs.cancel import cancel
 from common.adapters.sql.jobs.claim import (

@@ -19,12 +19,12 @@ from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.connections.standby_probe import probe_standby
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS, WEBHOOKS
 from common.adapters.sql.events.webhooks import is_active, select_due_webhooks
+from common.adapters.sql.images.changing.deletions import earliest_deletion
 from common.adapters.sql.images.conversions import to_joined_job, to_upload
-from common.adapters.sql.images.deletions import earliest_deletion
 from common.adapters.sql.images.embedded import earliest_reading
 from common.adapters.sql.images.joins import select_jobs
+from common.adapters.sql.images.listing.search_index import select_index
 from common.adapters.sql.images.rows import mark_rows_deleted
-from common.adapters.sql.images.search_index import select_index
 from common.adapters.sql.images.tables import DELETIONS, IMAGES, IN_TRASH, KEY_LIFE, KEYS, RENDITIONS
 from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.backlog import count_backlog

@@ -20,7 +20,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.engine import connected, keep_journals_in_files, open_engine
 from common.adapters.sql.connections.sqlite_files import temporary_files_beside
 from common.adapters.sql.events.moved_events import move_batch
-from common.adapters.sql.images.image_keys import finish_replacements
+from common.adapters.sql.images.keys.image_keys import finish_replacements
 from common.adapters.sql.schema.migration_sessions import exclusive_upgrade, logging_progress, remove_timeouts
 from common.errors import NotMigrated
 

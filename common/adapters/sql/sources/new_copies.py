@@ -9,9 +9,9 @@ from uuid import UUID
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
+from common.adapters.sql.images.adding.new_images import INSERTING_EVENT, completion_event
 from common.adapters.sql.images.conversions import new_image_row
 from common.adapters.sql.images.locks import LOCKING_KEYS
-from common.adapters.sql.images.new_images import INSERTING_EVENT, completion_event
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources.findings import locking_purge, parameters_of, recording, this_moment
 from common.domain.images.image import Image

@@ -9,9 +9,9 @@ from uuid import UUID
 from sqlalchemy import delete, func, literal_column, select, update
 
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images import closed_files
 from common.adapters.sql.images.conversions import copy_columns, to_upload
-from common.adapters.sql.images.image_keys import lock_holder, retire_copy, withdraw_copy
+from common.adapters.sql.images.keys import closed_files
+from common.adapters.sql.images.keys.image_keys import lock_holder, retire_copy, withdraw_copy
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
 from common.adapters.sql.images.viewed import STANDING, to_viewed
 from common.adapters.sql.sources import repeated_imports

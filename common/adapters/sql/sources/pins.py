@@ -9,7 +9,7 @@ from sqlalchemy import ColumnElement, exists, or_, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.conversions import label_columns
-from common.adapters.sql.images.paging import written_out
+from common.adapters.sql.images.listing.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.images.labels import Labels

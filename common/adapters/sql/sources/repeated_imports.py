@@ -3,7 +3,7 @@
 from sqlalchemy import ColumnElement, false, or_, select
 
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images.closed_files import ANY_KEY, is_remembered, moved_from
+from common.adapters.sql.images.keys.closed_files import ANY_KEY, is_remembered, moved_from
 from common.adapters.sql.images.rows import read_images
 from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IS_COPY
 from common.domain.visibility.closing import leaves_closed

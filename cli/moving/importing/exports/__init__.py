@@ -1,0 +1,1 @@
+"""Reads an export, and gives its images back what they had."""

@@ -1,0 +1,1 @@
+"""Reads lists of pictures: tables, plain URLs and Cloudinary's assets."""

@@ -1,0 +1,1 @@
+"""Decides whether the service needs a file, and uploads it."""

@@ -1,0 +1,1 @@
+"""Inserts new images within their owners' limits."""

@@ -1,0 +1,1 @@
+"""Changes, trashes and deletes stored images."""

@@ -1,0 +1,165 @@
+"""Changes a stored image: its labels, its key, and whether it is in the trash or deleted.
+
+common/domain/images/key_moves.py decides about the keys.
+
+locks.py has the order of locks.
+"""
+
+from collections.abc import Container
+from datetime import timedelta
+from uuid import UUID
+
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from common.adapters.sql.connections.database import Database
+from common.adapters.sql.connections.prepared import Steps, follow
+from common.adapters.sql.images.changing.change_steps import ChangeSteps, LockedImage
+from common.adapters.sql.images.hiding.hidden_files import find_hidden_file
+from common.adapters.sql.images.keys.earlier_versions import move_versions, restore_versions, trash_versions
+from common.adapters.sql.images.keys.image_keys import (
+    give_way,
+    lock_holder,
+    waiting_upload,
+    withdraw_failed,
+    withdraw_losers,
+)
+from common.adapters.sql.images.keys.version_windows import share_window
+from common.adapters.sql.images.pictures.focus_followers import queue_followers
+from common.adapters.sql.images.rows import is_image, mark_rows_deleted, read_images
+from common.adapters.sql.images.tables import IMAGES, IS_COPY
+from common.adapters.sql.sources.pins import is_pinned
+from common.domain.images import hidden_files, key_moves
+from common.domain.images.change import Change
+from common.domain.images.deletion import DeletedImage
+from common.domain.images.focus_followers import must_follow
+from common.domain.images.image import Image, Upload
+from common.errors import InvalidParameter, PreconditionFailed
+from common.ports.image_store import ChangedImage
+
+_C = IMAGES.c
+# Deleting such an image can't concern any earlier version.
+_LEAVES_NO_VERSIONS = IS_COPY | _C.trashed_at.is_not(None) | (_C.key.is_(None) & _C.replaces.is_(None))
+
+
+class ImageChanger:
+    def __init__(self, db: Database) -> None:
+        self._db = db
+        self._steps = ChangeSteps(db)
+
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
+        """See `ImageStore.change`."""
+        changed = await self._db.run(lambda: self._try_change_alone(image_id, owner, change))
+        return changed or await self._change_with_others(image_id, owner, change)
+
+    async def mark_deleted(
+        self, image_id: UUID, owner: str | None, due_in: timedelta, spared: Container[UUID]
+    ) -> DeletedImage | None:
+        """See `ImageStore.mark_deleted`."""
+        db = self._db
+        is_chosen = is_image(image_id, owner)
+        async with db.transaction() as connection:
+            if deleted := await mark_rows_deleted(db, connection, is_chosen & _LEAVES_NO_VERSIONS, due_in):
+                return deleted
+        while True:
+            async with db.transaction() as connection:
+                locked = await follow(connection, self._steps.lock(image_id, owner, with_keys=True))
+                if locked is None:
+                    return None
+                if not locked.holds_keys:
+                    continue
+                image = locked.image
+                if image.key:
+                    await withdraw_losers(db, connection, image, image.key)
+                if not image.is_trashed:
+                    await trash_versions(db, connection, image, spared)
+                return await mark_rows_deleted(db, connection, is_chosen, due_in)
+
+    def _try_change_alone(self, image_id: UUID, owner: str | None, change: Change) -> Steps[ChangedImage | None]:
+        """Makes the usual change, which concerns no other image and no job. Else it writes nothing and returns None."""
+        locked = yield from self._steps.lock(image_id, owner, with_keys=change.may_concern_versions, new_key=change.key)
+        if locked is None or (change.may_concern_versions and not locked.holds_keys):
+            return None
+        image = locked.image
+        try:
+            changed = change.applied_to(image, locked.now)
+        except InvalidParameter, PreconditionFailed:
+            return None  # a script that raises loses its connection
+        if changed is None:
+            return ChangedImage(image, [], before=image)
+        if must_follow(image, changed):
+            return None
+        if change.may_concern_versions and (yield from self._steps.concerns_others(image, changed)):
+            return None
+        stored = yield from self._steps.store(image, changed)
+        return ChangedImage(stored, [], before=image)
+
+    async def _change_with_others(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
+        while True:
+            async with self._db.transaction() as connection:
+                locking = self._steps.lock(image_id, owner, with_keys=change.may_concern_versions, new_key=change.key)
+                locked = await follow(connection, locking)
+                if locked is None:
+                    return None
+                if change.may_concern_versions and not locked.holds_keys:
+                    continue
+                return await self.apply(connection, locked, change)
+
+    async def apply(self, connection: AsyncConnection, locked: LockedImage, change: Change) -> ChangedImage:
+        """Makes any change in the caller's transaction."""
+        db = self._db
+        image = locked.image
+        if (changed := change.applied_to(image, locked.now)) is None:
+            return ChangedImage(image, [], before=image)
+        is_move = changed.own_key != image.own_key
+        if hidden_files.comes_back(image, changed):
+            hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=None))
+        affected: list[Image] = []
+        replaced_id = None
+        new_key = changed.key
+        if new_key and new_key != image.key:
+            holder = await lock_holder(db, connection, image.owner, new_key)
+            if holder and holder.is_copy:
+                holder = await waiting_upload(connection, image.owner, new_key) or holder
+            if holder and change.replaces(holder):
+                key_moves.check_overwrite(changed, holder, uncovers=change.uncovers)
+                changed = change.succeeding(changed, holder)
+                replaced_id = holder.id
+            elif holder:
+                pinned = await is_pinned(connection, holder.id)
+                key_moves.check_arrival(
+                    changed, holder, is_move=is_move, is_pinned=pinned, is_readable=change.is_readable
+                )
+            if holder:
+                hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=holder.id))
+                affected += await give_way(db, connection, holder, changed)
+            else:
+                affected += await withdraw_failed(db, connection, image.owner, new_key, image.id)
+            changed = key_moves.succeeding(changed, holder)
+        if image.key and changed.key != image.key:
+            affected += await withdraw_losers(db, connection, image, image.key)
+        affected += await _take_versions_along(db, connection, image, changed)
+        stored = await follow(connection, self._steps.store(image, changed))
+        queued = []
+        if must_follow(image, stored):
+            edit = await queue_followers(db, connection, image.id, change.room, change.closed_marks)
+            stored = edit.image
+            queued = edit.all_queued
+        # A withdrawn replacement changes twice: it becomes an earlier version, and then follows the image.
+        latest = {each.id: each for each in affected}
+        return ChangedImage(stored, list(latest.values()), before=image, replaced_id=replaced_id, queued=queued)
+
+
+async def _take_versions_along(db: Database, connection: AsyncConnection, image: Image, changed: Image) -> list[Image]:
+    """Does to the image's earlier versions what is done to it, and returns those that have changed.
+
+    A move happens while they are in the trash, where they can be told from the versions of the new key's holder.
+    """
+    versions: list[Upload] = []
+    if changed.is_trashed and not image.is_trashed:
+        versions += await trash_versions(db, connection, image)
+    if changed.own_key != image.own_key:
+        versions += await move_versions(db, connection, image, changed.own_key)
+    if image.is_trashed and not changed.is_trashed:
+        versions += await restore_versions(db, connection, image)
+    versions += await share_window(db, connection, changed, image.window)
+    return await read_images(connection, list(dict.fromkeys(each.id for each in versions)))

@@ -1,0 +1,1 @@
+"""Takes files down, and keeps hidden files out."""

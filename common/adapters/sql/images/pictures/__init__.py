@@ -1,0 +1,1 @@
+"""Adds, remakes and frees an image's renditions, and keeps its placeholder."""

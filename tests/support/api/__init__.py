@@ -1,0 +1,1 @@
+"""A gateway in the test's process, and requests to it."""

@@ -1,0 +1,1 @@
+"""Sources, their origins and their URLs."""

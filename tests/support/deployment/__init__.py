@@ -1,0 +1,1 @@
+"""What we ship around the service: Compose, Kubernetes, nginx and Prometheus."""

@@ -1,0 +1,1 @@
+"""Renders files, with plugins and models made for tests."""

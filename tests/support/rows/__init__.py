@@ -1,0 +1,1 @@
+"""Databases in memory, and the values and rows that tests put into them."""

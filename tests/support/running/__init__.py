@@ -1,0 +1,1 @@
+"""The programs and commands as they really run."""

@@ -1,0 +1,1 @@
+"""Real and misbehaving servers of a test's own."""

@@ -1,0 +1,1 @@
+"""Use cases on fakes, and ways to watch and disturb them."""
