@@ -18,12 +18,12 @@ from cli.installation import signing_settings
 from cli.messages import WrongUsage
 from common.config.settings import Settings
 from common.config.source_fields import NAME
-from common.dialects import imgix
-from common.dialects.imgix.query import with_plain_separators
 from common.domain.delivery.link import canonical_link_steps, parse_link_steps, signature_of, slashes_to_bars
 from common.domain.processings.focus import check_has_point
 from common.domain.sources.source import PREFIX, decoded_path
 from common.errors import ImageNotFound
+from gateway.dialects import imgix
+from gateway.dialects.imgix.query import with_plain_separators
 
 USAGE = (
     "give a source's URL in quotes, as in '/s/photos/sample.jpg?w=400&blur=20', "

@@ -25,8 +25,6 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from common.config.settings import Settings
-from common.dialects.imgproxy.info import INFO
-from common.dialects.url_parser import IMGPROXY, THUMBOR
 from common.domain.accounts.erasure import WRITER, Writer
 from common.domain.accounts.principal import pseudonym
 from common.domain.accounts.ticket import TICKET_PREFIX
@@ -38,6 +36,8 @@ from common.observability.probes import METRICS, PROBES
 from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, SOURCE_SENT_BYTES, log
 from common.observability.timings import Timings
 from common.observability.tracing import NO_SPAN, Span, is_tracing, mark_failed, span
+from gateway.dialects.imgproxy.info import INFO
+from gateway.dialects.url_parser import IMGPROXY, THUMBOR
 from gateway.http.any_origin import AnyOrigin
 from gateway.http.forwarded import is_forwarded_to
 from gateway.http.head_limits import MAX_ADDRESS_BYTES, MAX_CLOUD_ADDRESS_BYTES, MAX_HEADER_BYTES, MAX_HEADERS

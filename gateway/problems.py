@@ -24,11 +24,11 @@ from starlette.routing import Match
 from starlette.types import Scope
 
 from common import errors
-from common.dialects.url_parser import PREFIXES
 from common.domain.delivery.link import PREFIX, is_private
 from common.domain.sources.cloudinary import API_PREFIX, API_VERSION
 from common.errors import ImageProcessorError
 from common.observability.telemetry import log
+from gateway.dialects.url_parser import PREFIXES
 
 MEDIA_TYPE = "application/problem+json"
 ANY_ORIGIN = {"Access-Control-Allow-Origin": "*"}

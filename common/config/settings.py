@@ -65,7 +65,7 @@ from common.runtime.logins import FileSecret
 from common.runtime.plugins import load_plugins
 
 if TYPE_CHECKING:
-    from common.dialects.url_parser import UrlParser
+    from gateway.dialects.url_parser import UrlParser
 
 DEVELOPMENT_PASSWORDS = (
     "image_processor:image_processor@",
@@ -270,7 +270,7 @@ class Settings(
 
     @cached_property
     def url_parser(self) -> UrlParser:
-        from common.dialects.url_parser import UrlParser
+        from gateway.dialects.url_parser import UrlParser
 
         return UrlParser(
             sources=self.named_sources,

@@ -56,7 +56,7 @@ def _key_prefix(name: str, fields: SourceFields) -> str:
 
 
 def _build_source(name: str, fields: SourceFields, owner: str, all_prefixes: Beginnings) -> Source:
-    from common.dialects.protections import protections_of
+    from gateway.dialects.protections import protections_of
 
     key_prefix = _key_prefix(name, fields)
     return Source(

@@ -118,7 +118,7 @@ def check_protections(sources: list[Source]) -> None:
 
 def _has_protections_of(public: Source, protected: Source) -> bool:
     """Returns whether `public` applies every protection that `protected` has."""
-    from common.dialects.protections import protections_of
+    from gateway.dialects.protections import protections_of
 
     actual = protections_of(public.defaults)
     required = protections_of(protected.defaults)

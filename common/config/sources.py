@@ -29,8 +29,8 @@ from common.domain.sources.source_addresses import locate
 from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, WrongConfiguration
 
 if TYPE_CHECKING:
-    from common.dialects.imgproxy import Config as ImgproxyConfig
-    from common.dialects.thumbor import Config as ThumborConfig
+    from gateway.dialects.imgproxy import Config as ImgproxyConfig
+    from gateway.dialects.thumbor import Config as ThumborConfig
 
 # Matches `a1b2,c3d4`.
 _HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
@@ -156,7 +156,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
     def _check_imgproxy_presets(cls, value: list[str]) -> list[str]:
         if not value:
             return value
-        from common.dialects.imgproxy import Config as ImgproxyConfig
+        from gateway.dialects.imgproxy import Config as ImgproxyConfig
 
         # imgproxy allows `thumb = q:70`, which `parse_value` has split into ["thumb", "=", "q:70"]. Rejoin the parts.
         presets = re.sub(r"\s*=\s*", "=", "\n".join(value)).splitlines()
@@ -240,7 +240,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
     @cached_property
     def imgproxy(self) -> ImgproxyConfig:
-        from common.dialects.imgproxy import Config as ImgproxyConfig
+        from gateway.dialects.imgproxy import Config as ImgproxyConfig
 
         prefix = (self.imgproxy_path_prefix or "").strip("/")
         return ImgproxyConfig(
@@ -264,7 +264,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
     @cached_property
     def thumbor(self) -> ThumborConfig:
-        from common.dialects.thumbor import Config as ThumborConfig
+        from gateway.dialects.thumbor import Config as ThumborConfig
 
         key = self.thumbor_security_key
         return ThumborConfig(key=key.get_secret_value().encode() if key else None, auto_webp=self.thumbor_auto_webp)
@@ -274,7 +274,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
         Raises WrongConfiguration if the protections can't be applied.
         """
-        from common.dialects.protections import protections_of_preset
+        from gateway.dialects.protections import protections_of_preset
 
         config = self.imgproxy
         preset = DefaultPreset(config.presets, config.base_url, config.watermark_address, config.watermark_opacity)

@@ -96,7 +96,7 @@ def _unpickle(canonical: str) -> PluginStep:
 
 
 def _add(step: type[PluginStep]) -> None:
-    from common.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS  # here: a fork server needs no dialects
+    from gateway.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS  # here: a fork server needs no dialects
 
     # A plugin keeps a name that the service took only after 1.0. That step of the service is then unavailable.
     added_later = {*STEPS, *OUTPUT} - _NEVER_FREE

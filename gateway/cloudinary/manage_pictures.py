@@ -15,8 +15,6 @@ from dataclasses import replace
 from typing import NamedTuple
 from uuid import UUID
 
-from common.dialects.cloudinary import delivery_path
-from common.dialects.protections import all_protections
 from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
@@ -46,6 +44,8 @@ from gateway.cloudinary.access_control import ACCESS_CONTROL, read_window
 from gateway.cloudinary.fields import MAX_PUBLIC_ID_LENGTH, Fields, build_public_id, without_dot_folder
 from gateway.cloudinary.signatures import check_login, check_signature
 from gateway.cloudinary.upload_options import SIGNED_NAMES
+from gateway.dialects.cloudinary import delivery_path
+from gateway.dialects.protections import all_protections
 from gateway.http.list_names import json_list
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image

@@ -10,9 +10,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
-from common.dialects import Original
-from common.dialects.cloudinary import delivery_path
-from common.dialects.url_parser import ParsedRequest, UrlParser
 from common.domain.accounts.payer import Payer
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
@@ -31,6 +28,9 @@ from common.ports.render_calls import RenderedPicture
 from common.ports.renderer import FACE_MODELS
 from common.ports.work_limits import Client, ReceivedFile, WorkLimits
 from gateway.cloudinary.manage_pictures import CloudPictures
+from gateway.dialects import Original
+from gateway.dialects.cloudinary import delivery_path
+from gateway.dialects.url_parser import ParsedRequest, UrlParser
 from gateway.images.add_rendition import check_models, expected_bytes_of
 from gateway.images.call_worker import WorkerCall, read_on_worker, render_on_worker
 from gateway.sources.choose_processing import possible_processing

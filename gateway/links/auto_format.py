@@ -3,8 +3,6 @@
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from common.dialects import Original
-from common.dialects.svg_output import CLEANED, only_scales
 from common.domain.delivery.accept_header import best_match, media_ranges, ranked_types
 from common.domain.images.image import KeyedOriginal
 from common.domain.processings.largest_animation import names_exact_size
@@ -16,6 +14,8 @@ from common.errors import InvalidProcessing
 from common.formats import Format
 from common.formats.photo_detection import HEAD_BYTES, is_opaque_and_lossy
 from common.ports import Ports
+from gateway.dialects import Original
+from gateway.dialects.svg_output import CLEANED, only_scales
 from gateway.images.add_rendition import RenditionPolicy, expected_bytes, largest_within_limits
 from gateway.images.copy_files import read_start
 

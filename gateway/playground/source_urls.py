@@ -13,13 +13,6 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
-from common.dialects import Original
-from common.dialects.canonical import canonical
-from common.dialects.imgix.from_processing import Parameters, format_word, proposed_parameters
-from common.dialects.imgix.query import Query
-from common.dialects.protections import Protections, protections_of
-from common.dialects.svg_output import only_scales, rasterized
-from common.dialects.url_parser import UrlParser
 from common.domain.delivery import link
 from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import Processing
@@ -29,6 +22,13 @@ from common.domain.visibility.shown_copies import belongs_at_path
 from common.domain.visibility.viewers import Viewed
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedMedia
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.canonical import canonical
+from gateway.dialects.imgix.from_processing import Parameters, format_word, proposed_parameters
+from gateway.dialects.imgix.query import Query
+from gateway.dialects.protections import Protections, protections_of
+from gateway.dialects.svg_output import only_scales, rasterized
+from gateway.dialects.url_parser import UrlParser
 from gateway.sources.opt_in_formats import check_format_enabled
 
 

@@ -10,12 +10,6 @@ from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 from uuid import UUID
 
-from common.dialects import Original, imgix
-from common.dialects.ignored_names import ignored_names, ignored_reasons
-from common.dialects.imgix.query import Query
-from common.dialects.svg_output import CLEANED
-from common.dialects.unsigned_sizes import within_sizes
-from common.dialects.url_parser import IMGPROXY, PREFIXES, ParsedRequest, UrlParser
 from common.domain.accounts.principal import Principal, Role
 from common.domain.delivery import link
 from common.domain.images.image import Image, Upload
@@ -24,6 +18,12 @@ from common.domain.visibility.viewers import Viewed
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing
 from common.ports import Ports
 from common.ports.work_limits import Client, WorkLimits
+from gateway.dialects import Original, imgix
+from gateway.dialects.ignored_names import ignored_names, ignored_reasons
+from gateway.dialects.imgix.query import Query
+from gateway.dialects.svg_output import CLEANED
+from gateway.dialects.unsigned_sizes import within_sizes
+from gateway.dialects.url_parser import IMGPROXY, PREFIXES, ParsedRequest, UrlParser
 from gateway.images.add_rendition import RenditionPolicy, check_with_marks
 from gateway.images.get_image import get_image
 from gateway.links.check_link import verify_link

@@ -6,9 +6,9 @@ from typing import NamedTuple
 from uuid import UUID
 
 from common import errors
-from common.dialects.url_parser import ParsedRequest
 from common.domain.images.window import earliest
 from common.domain.sources.source import SourcePath
+from gateway.dialects.url_parser import ParsedRequest
 from gateway.sources.records import PathImage
 from gateway.sources.send_file import with_advice_on_files
 

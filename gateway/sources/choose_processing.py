@@ -8,9 +8,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import lru_cache
 
-from common.dialects import Original
-from common.dialects.canonical import canonical
-from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
 from common.domain.processings.processing import Processing
 from common.domain.processings.shape import Shape
@@ -18,6 +15,9 @@ from common.domain.sources.optimizations import Optimizations
 from common.domain.steps import Crop, Flip, Mirror, Resize, Rotate, Trim
 from common.domain.visibility.viewers import Viewed
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.canonical import canonical
+from gateway.dialects.url_parser import ParsedRequest
 from gateway.images.add_rendition import RenditionPolicy, largest_within_limits
 from gateway.links.auto_format import MODERN, Choice, choices, is_possible
 from gateway.sources.file_facts import FileFacts

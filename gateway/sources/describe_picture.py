@@ -12,9 +12,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from common.dialects import Description, Facts, Original, Rights, UrlOptions
-from common.dialects.thumbnail import Thumbnail
-from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
 from common.domain.processings.processing import Processing, parse
 from common.domain.sources.variant import Variant
@@ -22,6 +19,9 @@ from common.domain.visibility.viewers import Viewed
 from common.formats import Format
 from common.ports.work_limits import Client
 from common.runtime.cache import Cache
+from gateway.dialects import Description, Facts, Original, Rights, UrlOptions
+from gateway.dialects.thumbnail import Thumbnail
+from gateway.dialects.url_parser import ParsedRequest
 from gateway.sources.file_facts import FileFacts
 from gateway.sources.find_variant import VariantRequest, Variants
 from gateway.sources.unsigned_budget import Visitor

@@ -1,7 +1,7 @@
 """Refuses a source's URL whose time of expiry has passed."""
 
-from common.dialects.parsed_request import ParsedRequest
 from common.domain.delivery.link import seconds_left
+from gateway.dialects.parsed_request import ParsedRequest
 
 
 def check_not_expired(request: ParsedRequest) -> None:

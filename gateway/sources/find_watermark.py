@@ -11,9 +11,6 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from uuid import UUID
 
-from common.dialects.hidden_in_marks import check_mark_at_path, check_mark_by_id
-from common.dialects.parsed_request import ParsedRequest
-from common.dialects.protections import covers_of
 from common.domain.accounts.payer import ANY_VISITOR
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import Source, SourcePath
@@ -26,6 +23,9 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.usecases.fetch_file import find_mark
+from gateway.dialects.hidden_in_marks import check_mark_at_path, check_mark_by_id
+from gateway.dialects.parsed_request import ParsedRequest
+from gateway.dialects.protections import covers_of
 from gateway.paid_ports import paid_ports
 from gateway.sources.find_image import PathImages
 from gateway.sources.opt_in_formats import check_format_enabled, refusal_for

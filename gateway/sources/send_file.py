@@ -14,7 +14,6 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from datetime import datetime
 from typing import NamedTuple
 
-from common.dialects.url_parser import ParsedRequest
 from common.domain.accounts.payer import Party, Payer
 from common.domain.delivery.byte_range import ByteRange
 from common.domain.images.window import earliest
@@ -42,6 +41,7 @@ from common.ports.origin import FilePart, PartRequest
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.coalescer import Coalescer
+from gateway.dialects.url_parser import ParsedRequest
 from gateway.sources.expiry import check_not_expired
 from gateway.sources.look_up_path import Lookup, PathLookups, PathRequest
 from gateway.sources.recent_failures import MISSING_SECONDS

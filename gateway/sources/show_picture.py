@@ -16,7 +16,6 @@ from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
-from common.dialects.url_parser import ParsedRequest
 from common.domain.accounts.payer import Payer
 from common.domain.ids import time_of
 from common.domain.images.key_state import UNKEYED
@@ -30,6 +29,7 @@ from common.errors import FileLost, ImageProcessorError, RenderFailed, Unavailab
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import Client, WorkLimits
+from gateway.dialects.url_parser import ParsedRequest
 from gateway.images.fetch_content import Content, processing_failed
 from gateway.sources.attempts import Attempt, FileNeeded, NeededFile
 from gateway.sources.choose_processing import choose_optimizations, choose_processing

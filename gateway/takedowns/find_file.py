@@ -5,8 +5,6 @@ from datetime import UTC, datetime
 from urllib.parse import unquote, urlsplit
 from uuid import UUID
 
-from common.dialects.file_at_url import file_at
-from common.dialects.url_parser import UrlParser
 from common.domain.accounts.principal import Principal
 from common.domain.delivery import link
 from common.domain.ids import uuid7
@@ -16,6 +14,8 @@ from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, KeyTaken, TooLarge, UnsupportedMedia
 from common.ports import Ports
 from common.ports.work_limits import Client
+from gateway.dialects.file_at_url import file_at
+from gateway.dialects.url_parser import UrlParser
 from gateway.images.get_image import image_id_of
 from gateway.sources.send_file import SourceFiles
 from gateway.sources.show_picture import SourcePictures

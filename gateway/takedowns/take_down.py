@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 from uuid import UUID
 
-from common.dialects.protections import protections_of
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_digest, tags_of_digests
 from common.domain.images.hidden_files import HiddenFile
@@ -19,6 +18,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.announce import announce_images, notify
 from common.usecases.record_action import auditor_for
+from gateway.dialects.protections import protections_of
 
 # A site's logo may be on a million pictures. The response names this many of their renditions' images.
 MAX_WATERMARKED = 100

@@ -22,10 +22,10 @@ import pytest
 from PIL import Image, ImageChops, ImageOps, ImageStat
 
 from bench.installed import THUMBOR, install
-from common.dialects import Facts, Original, thumbor
 from common.errors import UnsupportedOptions
 from common.formats import Format
 from common.runtime.connections import DIRECT
+from gateway.dialects import Facts, Original, thumbor
 from tests.support.by_path.thumbor import PICTURES, ours, random_options
 from tests.support.files.pictures import photo
 from tests.support.polling import wait_until

@@ -22,7 +22,7 @@ from cli.moving.check_urls.recognise import SplitUrl, recognised
 from cli.moving.check_urls.shapes import BLANK, Shapes
 from cli.moving.check_urls.verdicts import Judge, Verdict
 from common.config.settings import Settings
-from common.dialects.url_parser import UrlParser
+from gateway.dialects.url_parser import UrlParser
 
 # A log may have any number of different findings. To bound the memory, each of the report's lists counts only this
 # many separately, and the rest as "(others)".

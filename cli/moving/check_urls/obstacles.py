@@ -4,7 +4,6 @@ The report counts equal texts together, so a text leaves out details such as siz
 """
 
 from cli.moving.check_urls.trials import address_root
-from common.dialects.unsigned_steps import FURTHER_STEPS, step_of
 from common.domain.images.label_checks import folded
 from common.domain.sources.ignored_files import can_be_shown, is_ignored_path
 from common.domain.sources.source import SourcePath
@@ -16,6 +15,7 @@ from common.errors import (
     SignatureNeeded,
     UnsupportedOptions,
 )
+from gateway.dialects.unsigned_steps import FURTHER_STEPS, step_of
 
 IGNORED_FILE = "a hidden file, as one whose name begins with a dot, or one in a recycle bin, snapshot or photo library"
 PRIVATE_SOURCE = "no signature, and the source isn't public: set its `public`"

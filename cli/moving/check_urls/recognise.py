@@ -8,14 +8,14 @@ import re
 from typing import NamedTuple
 
 from cli.moving.check_urls.access_log import LogEntry
-from common.dialects.cloudinary.url import SIGNATURE
-from common.dialects.imgproxy.info import INFO
-from common.dialects.imgproxy.option_names import LONG_NAMES
-from common.dialects.url_parser import CLOUDINARY, PREFIXES, UNSIGNED, UrlParser
 from common.domain.sources.cloudinary import API_VERSION
 from common.domain.sources.file_types import FILE_TYPES, extension_of
 from common.domain.sources.source import PREFIX
 from common.formats import EXTENSIONS
+from gateway.dialects.cloudinary.url import SIGNATURE
+from gateway.dialects.imgproxy.info import INFO
+from gateway.dialects.imgproxy.option_names import LONG_NAMES
+from gateway.dialects.url_parser import CLOUDINARY, PREFIXES, UNSIGNED, UrlParser
 
 # A proxy may put up to this many folders before the picture server's own path, as in /media/resized/.
 _MAX_PREFIX_FOLDERS = 3

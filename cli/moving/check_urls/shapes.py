@@ -11,11 +11,11 @@ from urllib.parse import unquote
 
 from cli.moving.check_urls.access_log import LogEntry
 from cli.moving.check_urls.recognise import SplitUrl
-from common.dialects.url_parser import UrlParser
 from common.domain.base64url import to_base64url
 from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.sources.source import Source, normalize_for_matching
 from common.formats import EXTENSIONS
+from gateway.dialects.url_parser import UrlParser
 
 # The blanks are odd texts that no setting or message contains, so a blank in a verdict is easy to detect. A
 # Cloudinary version has a blank of its own, because it must still parse as a version.

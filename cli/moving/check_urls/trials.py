@@ -14,8 +14,6 @@ from functools import lru_cache
 from typing import Self
 
 from cli.moving.check_urls.recognise import SIGNATURE_PARAMETER, SplitUrl
-from common.dialects.cloudinary.url import signature_segment, split
-from common.dialects.url_parser import CLOUDINARY, UrlParser
 from common.domain.base64url import to_base64url
 from common.domain.delivery.link import signature_of
 from common.domain.processings.processing import Processing
@@ -23,6 +21,8 @@ from common.domain.sources.cloudinary import Cloud
 from common.domain.sources.file_types import FILE_TYPES
 from common.domain.sources.source import Source
 from common.errors import ImageProcessorError
+from gateway.dialects.cloudinary.url import signature_segment, split
+from gateway.dialects.url_parser import CLOUDINARY, UrlParser
 
 # A public source without restrictions. The sources that trials add are copies of it.
 ANY_SOURCE = Source(name="any", owner="", key_prefix="", public=True)

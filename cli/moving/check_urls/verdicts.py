@@ -25,9 +25,6 @@ from cli.moving.check_urls.recognise import (
 )
 from cli.moving.check_urls.trials import ANY_SOURCE, Trial, address_root
 from common.config.settings import Settings
-from common.dialects import Original
-from common.dialects.unsigned_steps import step_of
-from common.dialects.url_parser import CLOUDINARY, ParsedRequest
 from common.domain.delivery.link import seconds_left
 from common.domain.images.image import Upload
 from common.domain.sources.file_types import FILE_TYPES, extension_of
@@ -43,6 +40,9 @@ from common.errors import (
     UnsupportedOptions,
 )
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.unsigned_steps import step_of
+from gateway.dialects.url_parser import CLOUDINARY, ParsedRequest
 from gateway.http.head_limits import MAX_ADDRESS_BYTES
 from gateway.images.add_rendition import expected_bytes
 from gateway.state import rendition_policy

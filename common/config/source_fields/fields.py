@@ -187,7 +187,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     @classmethod
     def _expand_unsigned_steps(cls, value: tuple[str, ...]) -> tuple[str, ...]:
         """Checks the names of the steps that URLs may use without a signature, and expands `all`."""
-        from common.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS
+        from gateway.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS
 
         names = tuple(name.lower().replace("_", "-") for name in value)
         # FURTHER_STEPS need a signature unless they are named here. FREE_STEPS never do, so naming them is harmless.
@@ -339,9 +339,9 @@ def _check_file_extension(extension: str) -> None:
 
 def _check_default_query(query: str) -> None:
     """Raises ValueError or InvalidParameter unless the query can apply to every URL of a source."""
-    from common.dialects import imgix
-    from common.dialects.imgix.query import Query, with_plain_separators
-    from common.dialects.imgix.times import time_in
+    from gateway.dialects import imgix
+    from gateway.dialects.imgix.query import Query, with_plain_separators
+    from gateway.dialects.imgix.times import time_in
 
     is_well_formed = all("=" in pair for pair in query.split("&") if pair)
     if not is_well_formed or Query(query).unread.keys() & _PER_URL_PARAMETERS:

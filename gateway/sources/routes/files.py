@@ -10,7 +10,6 @@ from email.utils import parsedate_tz
 
 from fastapi import Request, Response
 
-from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.byte_range import ByteRange
 from common.domain.images.filenames import safe_name
 from common.domain.sources.file_types import content_type_of, extension_of
@@ -18,6 +17,7 @@ from common.errors import PreconditionFailed
 from common.ports.blob_store import CHUNK_BYTES
 from common.ports.origin import FilePart
 from common.ports.work_limits import Client
+from gateway.dialects.url_parser import ParsedRequest
 from gateway.http.conditions import is_known, matches_strongly, not_satisfiable, range_asked
 from gateway.http.filenames import content_disposition
 from gateway.http.streaming import Streamed, head_only

@@ -13,8 +13,6 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field
 
-from common.dialects.ignored_names import ignored_names
-from common.dialects.url_parser import IMGPROXY, THUMBOR, ParsedRequest, UrlParser
 from common.domain.delivery.cache_tags import key_tag
 from common.domain.images.filenames import safe_name
 from common.domain.sources.file_types import extension_of
@@ -22,6 +20,8 @@ from common.domain.sources.source import PREFIX
 from common.errors import ImageNotFound
 from common.observability.telemetry import OLD_KEY_LINKS
 from gateway.auth import CallerOrReader
+from gateway.dialects.ignored_names import ignored_names
+from gateway.dialects.url_parser import IMGPROXY, THUMBOR, ParsedRequest, UrlParser
 from gateway.http.filenames import content_disposition
 from gateway.http.negotiation import require_json
 from gateway.problems import DOCUMENTED

@@ -5,10 +5,10 @@ from uuid import UUID
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
-from common.dialects.file_at_url import file_at
 from common.domain.images.label_checks import LONGEST_KEY
 from common.errors import ImageNotFound, InvalidParameter
 from gateway.auth import Caller
+from gateway.dialects.file_at_url import file_at
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.problems import DOCUMENTED
 from gateway.requester import HttpRequester

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 LISTING = "import atexit, sys, cli; atexit.register(lambda: print(*filter(sys.modules.get, sys.modules))); cli.start()"
 IMAGE_ID = "00000000-0000-0000-0000-000000000001"
-SERVICE = {"fastapi", "uvicorn", "sqlalchemy", "PIL", "numpy", "prometheus_client", "common.ports", "common.dialects"}
+SERVICE = {"fastapi", "uvicorn", "sqlalchemy", "PIL", "numpy", "prometheus_client", "common.ports", "gateway.dialects"}
 # httpx and structlog import these if they are installed.
 OPTIONAL = {"rich", "pygments", "click"}
 

@@ -1,8 +1,8 @@
 """Parses the same options in each dialect's URL."""
 
 from common.config.settings import load
-from common.dialects import Original
 from common.formats import Format
+from gateway.dialects import Original
 
 SMALL = Original(Format.PNG, (120, 90))
 FORMS = {

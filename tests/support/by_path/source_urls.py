@@ -2,9 +2,9 @@
 
 import hashlib
 
-from common.dialects import imgproxy, thumbor
-from common.dialects.url_parser import UrlParser
 from common.domain.sources.source import Source
+from gateway.dialects import imgproxy, thumbor
+from gateway.dialects.url_parser import UrlParser
 
 
 def source(name="p", **fields):

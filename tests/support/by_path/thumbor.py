@@ -6,8 +6,8 @@ from pathlib import Path
 
 from PIL import Image
 
-from common.dialects import Original, thumbor
 from common.formats import Format
+from gateway.dialects import Original, thumbor
 from tests.support.imaging.rendering import is_near, render
 
 PICTURES = Path(__file__).parents[2] / "data/dialects"

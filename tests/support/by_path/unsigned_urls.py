@@ -9,14 +9,14 @@ from base64 import urlsafe_b64encode
 from functools import cache
 from unittest.mock import patch
 
-from common.dialects import imgix
-from common.dialects.cloudinary import effects, parameters, sizing
-from common.dialects.cloudinary.url import signature_segment, split
-from common.dialects.imgix import names
-from common.dialects.imgix.query import Query
-from common.dialects.imgproxy import option_names
-from common.dialects.thumbor import filters
 from common.domain.delivery.link import signature_of
+from gateway.dialects import imgix
+from gateway.dialects.cloudinary import effects, parameters, sizing
+from gateway.dialects.cloudinary.url import signature_segment, split
+from gateway.dialects.imgix import names
+from gateway.dialects.imgix.query import Query
+from gateway.dialects.imgproxy import option_names
+from gateway.dialects.thumbor import filters
 
 ORIGIN = "http://localhost/shop/"
 KEYS = {"imgproxy_key": b"key".hex(), "imgproxy_salt": b"salt".hex(), "thumbor_security_key": "key"}

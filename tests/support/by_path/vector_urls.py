@@ -1,7 +1,7 @@
 """Reads URLs of an SVG or a PDF."""
 
-from common.dialects import Original
 from common.formats import Format
+from gateway.dialects import Original
 from tests.support.by_path.watermark_urls import ADDRESS, LOGO, parser
 
 SVG = Original(Format.SVG, (200, 100))

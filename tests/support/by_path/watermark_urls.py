@@ -3,10 +3,10 @@
 from types import SimpleNamespace
 from uuid import UUID
 
-from common.dialects import Original, imgproxy, thumbor
-from common.dialects.url_parser import UrlParser
 from common.domain.sources.source import Source
 from common.formats import Format
+from gateway.dialects import Original, imgproxy, thumbor
+from gateway.dialects.url_parser import UrlParser
 
 PHOTO = Original(Format.JPEG, (1200, 800))
 LOGO = SimpleNamespace(id=UUID(int=1), width=200, height=100)

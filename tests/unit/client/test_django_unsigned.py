@@ -5,8 +5,8 @@ from urllib.parse import urlsplit
 import pytest
 
 from common.config.settings import Settings
-from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.errors import SignatureNeeded
+from gateway.dialects.unsigned_steps import FURTHER_STEPS
 from image_processor_client import SourceUrls
 from image_processor_client.django.unsigned import needing_signature
 

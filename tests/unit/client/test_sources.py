@@ -7,10 +7,10 @@ import httpx
 import pytest
 
 from common.config.settings import Settings
-from common.dialects import Original
 from common.domain.delivery.link import signature_of
 from common.domain.sources.source import decoded_path
 from common.formats import Format
+from gateway.dialects import Original
 from image_processor_client import SourceUrls
 
 ADDRESS = "http://localhost:3000/s/photos"

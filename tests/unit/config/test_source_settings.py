@@ -11,10 +11,10 @@ from common.adapters.dev_issuer import DevIssuer
 from common.config.origin_access import own_prefixes, store_of
 from common.config.settings import load
 from common.config.source_fields import SourceFields
-from common.dialects import Original
-from common.dialects.imgproxy import parse
 from common.errors import WrongConfiguration
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.imgproxy import parse
 from tests.support.settings import (
     empty_folder,  # noqa: F401 - a fixture
     refusal,

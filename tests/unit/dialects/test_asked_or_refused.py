@@ -2,10 +2,10 @@
 
 import pytest
 
-from common.dialects import Original
-from common.dialects.ignored_names import ignored_names
 from common.errors import InvalidParameter, SignatureNeeded
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.ignored_names import ignored_names
 from tests.support.by_path.dialect_requests import SMALL, request, steps
 
 

@@ -5,14 +5,14 @@ from random import Random
 
 import pytest
 
-from common.dialects import Original, Rights, UrlOptions, imgix
-from common.dialects.canonical import canonical
-from common.dialects.unsigned_sizes import bounded
-from common.dialects.unsigned_steps import check_unsigned
 from common.domain.processings.processing import parse
 from common.domain.steps import Resize
 from common.errors import InvalidLink
 from common.formats import Format
+from gateway.dialects import Original, Rights, UrlOptions, imgix
+from gateway.dialects.canonical import canonical
+from gateway.dialects.unsigned_sizes import bounded
+from gateway.dialects.unsigned_steps import check_unsigned
 from tests.support.imaging.processings import final_size, random_steps
 
 SMALL = Original(Format.PNG, (300, 200))

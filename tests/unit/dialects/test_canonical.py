@@ -5,11 +5,11 @@ from random import Random
 import pytest
 from PIL import Image
 
-from common.dialects import Original
-from common.dialects.canonical import canonical
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.canonical import canonical
 from tests.support.imaging.processings import final_size, random_steps
 from worker.imaging.steps.drawing import carried_out
 

@@ -10,10 +10,6 @@ import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.settings import Settings
-from common.dialects import Original
-from common.dialects.cloudinary import delivery_path
-from common.dialects.cloudinary.url import signature_segment
-from common.dialects.file_at_url import file_at
 from common.domain.processings.processing import parse
 from common.domain.processings.size_limits import check_size
 from common.domain.sources.cloudinary import Cloud
@@ -27,6 +23,10 @@ from common.errors import (
     UnsupportedOptions,
 )
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.cloudinary import delivery_path
+from gateway.dialects.cloudinary.url import signature_segment
+from gateway.dialects.file_at_url import file_at
 from tests.support.api.previews import ask
 from tests.support.by_path.sources import NEW, OLD, made, shop, shown
 from tests.support.imaging.rendering import LIMITS

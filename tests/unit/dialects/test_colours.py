@@ -7,13 +7,13 @@ from urllib.parse import urlencode
 
 import pytest
 
-from common.dialects import Original, imgix
-from common.dialects.canonical import canonical
-from common.dialects.imgix.from_processing import proposed_parameters
-from common.dialects.unsigned_steps import signed_only
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter
 from common.formats import Format
+from gateway.dialects import Original, imgix
+from gateway.dialects.canonical import canonical
+from gateway.dialects.imgix.from_processing import proposed_parameters
+from gateway.dialects.unsigned_steps import signed_only
 from tests.support.by_path.source_urls import parsed, signed
 
 PNG, JPEG, AVIF = (Original(kind, (300, 200)) for kind in (Format.PNG, Format.JPEG, Format.AVIF))

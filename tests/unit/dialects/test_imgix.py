@@ -6,14 +6,14 @@ from random import Random
 
 import pytest
 
-from common.dialects import Original, imgix
-from common.dialects.canonical import canonical
-from common.dialects.imgix.from_processing import proposed_parameters
-from common.dialects.imgix.url import is_signed_by_token
-from common.dialects.unsigned_sizes import bounded
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
+from gateway.dialects import Original, imgix
+from gateway.dialects.canonical import canonical
+from gateway.dialects.imgix.from_processing import proposed_parameters
+from gateway.dialects.imgix.url import is_signed_by_token
+from gateway.dialects.unsigned_sizes import bounded
 from tests.support.imaging.processings import final_size
 
 PICTURE = Original(Format.PNG, (300, 200), frames=2)

@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from common.dialects import Original
-from common.dialects.canonical import canonical
-from common.dialects.imgproxy import Config, is_valid_signature, option_names, parse
 from common.domain.processings import processing
 from common.domain.processings.size_limits import check_step_sizes
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format, Limits
+from gateway.dialects import Original
+from gateway.dialects.canonical import canonical
+from gateway.dialects.imgproxy import Config, is_valid_signature, option_names, parse
 from tests.support.imaging.rendering import corners, image, is_near
 
 DATA = Path(__file__).parents[2] / "data/dialects"

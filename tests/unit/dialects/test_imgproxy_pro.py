@@ -10,12 +10,12 @@ from uuid import UUID
 import pytest
 
 from common.config.settings import load
-from common.dialects import Original, imgproxy
-from common.dialects.file_at_url import file_at
-from common.dialects.ignored_names import ignored_names
 from common.domain.images.image import Upload
 from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
+from gateway.dialects import Original, imgproxy
+from gateway.dialects.file_at_url import file_at
+from gateway.dialects.ignored_names import ignored_names
 from tests.support.by_path.sources import DAMAGED, NEW, made, shop, shown
 
 WEB = "http://127.0.0.1:9"

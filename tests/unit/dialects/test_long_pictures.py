@@ -7,13 +7,13 @@ import pytest
 from PIL import Image
 
 from common.config.settings import load
-from common.dialects import Original
-from common.dialects.url_parser import CLOUDINARY
 from common.domain.processings.cost import result_bytes
 from common.domain.processings.processing import parse
 from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
+from gateway.dialects import Original
+from gateway.dialects.url_parser import CLOUDINARY
 from worker.imaging.rendering import render
 from worker.pool.files import Files
 

@@ -9,10 +9,10 @@ from contextlib import suppress
 
 import pytest
 
-from common.dialects import imgproxy, thumbor
-from common.dialects.url_parser import UrlParser
 from common.domain.sources.source import Source
 from common.errors import ImageProcessorError
+from gateway.dialects import imgproxy, thumbor
+from gateway.dialects.url_parser import UrlParser
 
 # Far over the limits, so that a linear parser takes some milliseconds and a quadratic one many seconds.
 LENGTH = 50_000
@@ -84,7 +84,7 @@ def cpu_seconds(url):
 @pytest.mark.parametrize("template", URLS)
 def test_no_part_of_a_url_takes_quadratic_work(template, allowed_seconds, monkeypatch):
     for limit in ("imgix.query.MAX_QUERY", "imgix.url.MAX_QUERY", "imgproxy.MAX_PATH", "thumbor.LONGEST_PATH"):
-        monkeypatch.setattr(f"common.dialects.{limit}", 2 * LENGTH)
+        monkeypatch.setattr(f"gateway.dialects.{limit}", 2 * LENGTH)
 
     for filler in FILLERS:
         url = template.format(filler * (LENGTH // len(filler)))

@@ -6,11 +6,11 @@ from urllib.parse import quote
 import pytest
 
 from common.config.source_fields import read_source
-from common.dialects import Original
-from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.unsigned_steps import FURTHER_STEPS
 from tests.support.by_path.source_urls import md5, parsed, signed, source
 
 PICTURE = Original(Format.PNG, (300, 200))

@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from common.config.settings import load
-from common.dialects.file_at_url import file_at
 from common.errors import ImageNotFound, InvalidLink, InvalidProcessing, WrongConfiguration
 from common.formats import Format
+from gateway.dialects.file_at_url import file_at
 from tests.support.by_path.unsigned_urls import KEYS, signed
 from tests.support.by_path.watermark_urls import LOGO, PHOTO
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture

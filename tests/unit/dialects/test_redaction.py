@@ -7,13 +7,13 @@ from uuid import uuid4
 import pytest
 
 from common.config.settings import load
-from common.dialects import Original
 from common.domain.delivery.link import signature_of
 from common.domain.images.image import Upload
 from common.domain.processings.cost import check_cost, render_seconds
 from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
+from gateway.dialects import Original
 
 PHOTO = Original(Format.JPEG, (1000, 500))
 FOCUSED = replace(PHOTO, focus=(Decimal(0), Decimal("0.5")))

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from common.dialects import Original
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter
 from common.formats import Format
+from gateway.dialects import Original
 from tests.support.by_path.sources import shop
 from tests.support.by_path.vector_urls import made
 from tests.support.by_path.watermark_urls import LOGO, PHOTO, parser

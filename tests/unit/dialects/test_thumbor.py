@@ -6,11 +6,11 @@ from decimal import Decimal
 
 import pytest
 
-from common.dialects import Original
-from common.dialects.thumbor import Config, is_valid_signature, parse
 from common.domain.processings import processing
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format
+from gateway.dialects import Original
+from gateway.dialects.thumbor import Config, is_valid_signature, parse
 from tests.support.by_path.thumbor import PICTURES, is_same, ours, random_options, summary
 
 KEYED = Config(key=b"key")

@@ -2,8 +2,8 @@
 
 import pytest
 
-from common.dialects.ignored_names import ignored_names, ignored_reasons
 from common.errors import InvalidParameter, UnsupportedOptions
+from gateway.dialects.ignored_names import ignored_names, ignored_reasons
 from tests.support.by_path.dialect_requests import request, steps
 
 

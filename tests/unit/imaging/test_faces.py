@@ -10,13 +10,13 @@ import numpy as np
 import pytest
 from PIL import Image, ImageSequence
 
-from common.dialects import Original
-from common.dialects.canonical import canonical
-from common.dialects.unsigned_sizes import bounded
 from common.domain.processings.cost import render_seconds
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
+from gateway.dialects import Original
+from gateway.dialects.canonical import canonical
+from gateway.dialects.unsigned_sizes import bounded
 from tests.support.files.pictures import exif_block, jpeg, photo, png, with_exif
 from tests.support.imaging.rendering import image, is_near, render
 from worker.imaging import faces

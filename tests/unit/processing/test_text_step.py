@@ -8,11 +8,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from common.config.value_parsing import _parse_mapping
-from common.dialects import Original, imgix
 from common.domain.delivery.link import canonical_link_steps, link_path, slashes_to_bars
 from common.domain.processings.processing import MAX_WITH_TEXTS, parse
 from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
 from common.formats import Format
+from gateway.dialects import Original, imgix
 from gateway.links.check_link import verify_link
 from image_processor_client import LinkSigner, text
 from tests.support.by_path.source_urls import parsed, signed

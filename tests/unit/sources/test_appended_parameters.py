@@ -9,8 +9,8 @@ import pytest
 
 from common.config.settings import load
 from common.config.source_fields import read_source
-from common.dialects.imgix import times
 from common.errors import InvalidLink
+from gateway.dialects.imgix import times
 from tests.support.by_path.sources import CAT, NEW, made, shop, shown, signed, status
 
 ROOT = Path(__file__).parents[3]

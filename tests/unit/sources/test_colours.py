@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from PIL import Image, ImageDraw
 
-from common.dialects.thumbnail import Thumbnail
+from gateway.dialects.thumbnail import Thumbnail
 from tests.support.by_path.sources import shop
 from tests.support.imaging import rendering
 

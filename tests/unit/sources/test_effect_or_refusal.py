@@ -7,10 +7,10 @@ import pytest
 from PIL import Image, ImageOps
 
 from common.config.source_fields import read_source
-from common.dialects import Original
 from common.domain.steps import Mirror, Rotate
 from common.errors import RateLimited
 from common.formats import Format
+from gateway.dialects import Original
 from tests.support.by_path import source_urls
 from tests.support.by_path.sources import CAT, shop, shown, signed
 

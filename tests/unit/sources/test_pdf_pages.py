@@ -7,11 +7,11 @@ from unittest.mock import patch
 
 import pytest
 
-from common.dialects import Original
 from common.domain.images.rendition import FailureCode, Measured
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format
+from gateway.dialects import Original
 from tests.support.api.gateway import ALICE, slug
 from tests.support.by_path import vector_urls as urls
 from tests.support.by_path.pdf_sources import MANUAL, PDF, office

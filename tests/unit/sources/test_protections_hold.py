@@ -22,11 +22,11 @@ import pytest
 from PIL import Image, ImageChops, ImageOps
 
 from common.config.settings import load
-from common.dialects import Original
 from common.domain.steps import Crop, Redact, Text
 from common.domain.visibility.hiding import path_bindings
 from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from common.formats import Format
+from gateway.dialects import Original
 from tests.support.by_path.unsigned_urls import IMGPROXY_PRESETS, KEYS, ORIGIN, PRESETS, VALUES, random_url, signed
 from tests.support.imaging.rendering import render
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture

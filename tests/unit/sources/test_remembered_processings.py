@@ -3,8 +3,8 @@
 import pytest
 
 from common.config.settings import load
-from common.dialects import Original
 from common.formats import Format
+from gateway.dialects import Original
 from tests.support.api.gateway import ALICE
 from tests.support.by_path.sources import NEW, OLD, images, made, shop, shown, signed, status
 

@@ -9,12 +9,12 @@ from dataclasses import replace
 import pytest
 
 from common.config.sources import SourceSettings
-from common.dialects import imgix, imgproxy, thumbor
-from common.dialects.url_parser import ParsedRequest
 from common.domain.images.rendition import FailureCode
 from common.domain.processings.processing import parse
 from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
+from gateway.dialects import imgix, imgproxy, thumbor
+from gateway.dialects.url_parser import ParsedRequest
 from tests.support.api.gateway import ALICE
 from tests.support.by_path.sources import CAT, TellingRenderer, images, shop, shown, signed
 from tests.support.by_path.watermark_urls import ADDRESS, CONFIG, LOGO, PHOTO, parser

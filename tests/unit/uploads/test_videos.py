@@ -9,13 +9,13 @@ from io import BytesIO
 
 import pytest
 
-from common.dialects import Original
 from common.domain.images.rendition import Measured
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits, samples
 from common.formats.check_upload import recognize
 from common.ports.render_calls import MeasureRequest
+from gateway.dialects import Original
 from tests.support.api.gateway import ORIGINAL
 from tests.support.api.tickets import send, ticket
 from tests.support.by_path import vector_urls as urls
