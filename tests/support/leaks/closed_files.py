@@ -54,6 +54,10 @@ class ClosedFiles:
         for image in after.values():
             if image["id"] in before and not image["is_copy"]:
                 self._follow(before[image["id"]], image)
+        # A plain, public upload that is deleted has published its file, even if a version of that goes to the trash.
+        for key, former in holders_of(before).items():
+            if former["id"] not in after and not former["is_copy"] and not was_guarded(former):
+                self._end((key, former["sha256"]))
 
         uploads = [image for image in after.values() if not image["is_copy"]]
         self.discarded |= {image["sha256"] for image in uploads if image["trashed"]}
