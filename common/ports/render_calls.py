@@ -14,7 +14,7 @@ from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
 from common.domain.jobs.forecast import pictures_per_process
 from common.domain.jobs.job import Lane
-from common.domain.sources.optimizations import Optimizations
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.errors import Unavailable
 from common.ports.renderer import Measured
 
@@ -51,7 +51,6 @@ class RenderRequest:
 
     `processing`: its canonical text. `marks`: the file of each of its watermarks.
     `large_key`: where in the processed bucket the worker stores a picture that is too large for a reply.
-    `is_quick`, `cpu_seconds`, `optimizations`, `keeps_credit`, `reads_embedded`: as for `Renderer.render`.
     `tried_by`: that of its last PassedOn.
     """
 
@@ -60,11 +59,7 @@ class RenderRequest:
     processing: str
     large_key: str
     marks: tuple[RawObject, ...] = ()
-    is_quick: bool = False
-    cpu_seconds: float | None = None
-    optimizations: Optimizations = Optimizations.NONE
-    keeps_credit: bool = False
-    reads_embedded: bool = False
+    options: RenderOptions = DEFAULT_OPTIONS
     tried_by: str = ""
     if_passed_on: PassedCallPolicy | None = field(default=None, compare=False)
 

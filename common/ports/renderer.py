@@ -9,7 +9,7 @@ from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Measured as Measured
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
-from common.domain.sources.optimizations import Optimizations
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.formats import Size
 
 # The `service` of the Unavailable that a renderer raises for `fill:face` while it lacks the models.
@@ -52,23 +52,12 @@ class Renderer(Protocol):
         marks: Sequence[Path | bytes] = (),
         shared: BinaryIO | None = None,
         *,
-        cpu_seconds: float | None = None,
-        is_quick: bool = False,
-        optimizations: Optimizations = Optimizations.NONE,
-        keeps_credit: bool = False,
-        reads_embedded: bool = False,
+        options: RenderOptions = DEFAULT_OPTIONS,
     ) -> Rendered:
         """Reads `source`, and writes the processed picture to `target`.
 
         Pictures of different owners never share any memory.
         `marks`: the file of each of the processing's marks. `shared`: what `share` returned for this source.
-        `cpu_seconds`: a time limit for this render, if it is to be shorter than the usual one.
-        `is_quick`: a visitor waits, so a JPEG, WebP or TIFF shrinks less exactly, and AVIF is encoded faster.
-        Decoding may stop below a JPEG's leading crop, so that doesn't prove the file readable. `effort:high` turns all
-        that off.
-        `optimizations`: how a still result may depart from the processing, also in its format.
-        `keeps_credit`: the result keeps the source's authors and copyright, as all do with KEEP_COPYRIGHT.
-        `reads_embedded`: the result also has what the source says about itself.
 
         Raises PictureRefused if the picture is at fault, and RenderInterrupted if the renderer crashed or hung. Other
         renders go on. Raises Unavailable for FACE_MODELS if the processing needs them, and they aren't installed.

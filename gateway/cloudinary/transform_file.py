@@ -16,6 +16,7 @@ from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Lane
 from common.domain.processings.processing import Processing
 from common.domain.processings.reduced_decoding import possible_reduction
+from common.domain.processings.render_options import RenderOptions
 from common.domain.processings.shape import Shape
 from common.domain.processings.size_limits import check_full_size, check_size, is_large_jpeg
 from common.domain.sources.cloudinary import PREFIX
@@ -90,7 +91,8 @@ class Transformer:
         The damage must be reported in the upload's response, because Cloudinary's clients take a 200 as final. A
         timeout or an outage says nothing about the file, so the upload is then accepted unchecked.
         """
-        call = WorkerCall(payer, Lane(str(payer)), CHECK_SECONDS, is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
+        options = RenderOptions(is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
+        call = WorkerCall(payer, Lane(str(payer)), CHECK_SECONDS, options)
         with suppress(Unavailable):
             failure = await read_on_worker(self._ports, self._limits, call, image, file.content)
             if failure and failure.code is FailureCode.CORRUPT_IMAGE:

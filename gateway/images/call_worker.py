@@ -17,7 +17,7 @@ from common.domain.images.image import KeyedOriginal
 from common.domain.images.rendition import Failure
 from common.domain.jobs.job import Check, Lane
 from common.domain.processings.processing import Processing, parse
-from common.domain.sources.optimizations import Optimizations
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.domain.sources.variant import VariantId
 from common.domain.visibility.viewers import Viewed
 from common.errors import FileLost, Unavailable
@@ -66,8 +66,7 @@ class WorkerCall:
         payer: Whose share of the gateway's limits the call uses.
         lane: Whom the workers charge.
         wait_seconds: The time for getting a slot and a reply. None leaves only the timeout of `ports.renders`.
-        is_quick: Passed on to `Renderer.render`, like `cpu_seconds`, `keeps_credit` and `reads_embedded`.
-        optimizations: How the worker may depart from the steps to make a lighter file.
+        options: Passed on to the render process. Measuring has none.
         bill: The budget that pays for the call, if there is one.
         was_admitted: The request has already waited for a slot once, so it goes ahead of the payer's other calls.
     """
@@ -75,11 +74,7 @@ class WorkerCall:
     payer: Payer
     lane: Lane
     wait_seconds: float | None = None
-    is_quick: bool = False
-    cpu_seconds: float | None = None
-    optimizations: Optimizations = Optimizations.NONE
-    keeps_credit: bool = False
-    reads_embedded: bool = False
+    options: RenderOptions = DEFAULT_OPTIONS
     bill: Bill | None = None
     was_admitted: bool = False
 
@@ -144,11 +139,7 @@ async def render_on_worker(
                 processing=processing.canonical,
                 marks=tuple(mark.raw_object for mark in marks),
                 large_key=VariantId.of(image.id, variant_name).key,
-                is_quick=call.is_quick,
-                cpu_seconds=call.cpu_seconds,
-                optimizations=call.optimizations,
-                keeps_credit=call.keeps_credit,
-                reads_embedded=call.reads_embedded,
+                options=call.options,
                 if_passed_on=if_passed_on,
             )
             reply = await ports.renders.call(request)

@@ -21,8 +21,8 @@ from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.turn_cost import FETCHED_BYTES_PER_SECOND
 from common.domain.processings.cost import render_seconds
 from common.domain.processings.processing import Processing
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.domain.sources.editions import edition_of
-from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import Variant, VariantId
 from common.domain.visibility.viewers import Viewed
 from common.errors import InvalidProcessing, RenderFailed, Unavailable
@@ -68,8 +68,8 @@ class VariantRequest:
         operators_marks: The watermarks that the operator has configured. They may belong to another owner.
         is_new_image: The image was added while this request ran, so the store has no variant of it.
         for_placeholder: The variant only serves to obtain a mean colour and a ThumbHash. No URL shows its picture.
-        optimizations: How the worker may depart from the steps to make a lighter file.
-        keeps_credit: The variant has its original's authors and copyright, whatever the worker's setting is.
+        options: What the URL and the settings decide about the render. An option that changes the variant's bytes
+            belongs into `key_prefix`.
         file: The image's file, if this request has just fetched it.
         edition: Renames the variants that an earlier release rendered wrongly (see editions.py).
     """
@@ -80,14 +80,13 @@ class VariantRequest:
     operators_marks: frozenset[UUID] = frozenset()
     is_new_image: bool = field(default=False, compare=False)
     for_placeholder: bool = False
-    optimizations: Optimizations = Optimizations.NONE
-    keeps_credit: bool = False
+    options: RenderOptions = DEFAULT_OPTIONS
     file: NewFile | None = field(default=None, compare=False)
     edition: int = field(init=False)
     id: VariantId = field(init=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "edition", edition_of(self.upload, self.optimizations))
+        object.__setattr__(self, "edition", edition_of(self.upload, self.options.optimizations))
         object.__setattr__(self, "id", VariantId.of(self.upload.id, self.key_prefix + self.steps.canonical))
 
     @property
@@ -100,10 +99,10 @@ class VariantRequest:
         prefix = f"edition {self.edition} of " if self.edition else ""
         if self.for_placeholder:
             return f"{prefix}placeholder of "
-        if self.keeps_credit:
+        if self.options.keeps_credit:
             prefix += "credited "
-        if self.optimizations:
-            prefix += f"leeway {self.optimizations.value} for "
+        if self.options.optimizations:
+            prefix += f"leeway {self.options.optimizations.value} for "
         return prefix
 
 
@@ -307,14 +306,13 @@ class Variants:
             transfer_seconds = upload.size_bytes / FETCHED_BYTES_PER_SECOND
             bill = VisitorBill(self._ports, visitor, estimated_seconds + transfer_seconds)
 
+        options = replace(
+            request.options, is_quick=True, cpu_seconds=cpu_seconds, reads_embedded=not upload.is_embedded_read
+        )
         return WorkerCall(
             payer=visitor.source_payer,
             lane=visitor.lane(upload.owner),
-            is_quick=True,
-            cpu_seconds=cpu_seconds,
-            optimizations=request.optimizations,
-            keeps_credit=request.keeps_credit,
-            reads_embedded=not upload.is_embedded_read,
+            options=options,
             bill=bill,
             was_admitted=request.is_new_image,
         )

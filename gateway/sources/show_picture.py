@@ -22,6 +22,7 @@ from common.domain.images.key_state import UNKEYED
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.images.window import earliest
 from common.domain.processings.processing import Processing
+from common.domain.processings.render_options import RenderOptions
 from common.domain.sources.source import NO_PICTURE, Source, SourcePath
 from common.domain.sources.variant import Variant
 from common.domain.visibility.viewers import Viewed, view_of
@@ -253,8 +254,10 @@ class SourcePictures:
                 visitor,
                 operators_marks=operators_marks,
                 is_new_image=originals.is_new_image,
-                optimizations=choose_optimizations(request, upload, processing, client.accept),
-                keeps_credit=self._policy.keeps_credit,
+                options=RenderOptions(
+                    optimizations=choose_optimizations(request, upload, processing, client.accept),
+                    keeps_credit=self._policy.keeps_credit,
+                ),
                 file=originals.image.file,
             )
             for processing in processings

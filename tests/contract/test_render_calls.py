@@ -29,6 +29,7 @@ from common.domain.accounts.payer import Payer
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.jobs.job import Lane
+from common.domain.processings.render_options import RenderOptions
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import TRAILER_BYTES, Variant
 from common.errors import PassedOn, Unavailable
@@ -193,9 +194,7 @@ async def test_a_worker_gets_the_request_and_the_gateway_its_reply(stack, tmp_pa
         request_for("a"),
         lane=Lane("änn", True, True),
         marks=marks,
-        is_quick=True,
-        cpu_seconds=1.5,
-        optimizations=Optimizations.ORIGINAL | Optimizations.PNG,
+        options=RenderOptions(is_quick=True, cpu_seconds=1.5, optimizations=Optimizations.ORIGINAL | Optimizations.PNG),
     )
     with bound_contextvars(request_id="r1"):
         assert await stack.picture_of(replace(request, original=tmp_path / "file")) == b"two\nlines"
@@ -465,8 +464,10 @@ async def test_a_worker_deletes_expired_rows(stack):
 @between_processes
 async def test_the_worker_gets_the_key_and_the_optimizations(stack):
     worker = stack.start_worker()
-    await stack.gateway.call(replace(request_for("a"), optimizations=Optimizations.ORIGINAL))
-    assert [(each.large_key, each.optimizations) for each in worker.seen] == [("large/a", Optimizations.ORIGINAL)]
+    await stack.gateway.call(replace(request_for("a"), options=RenderOptions(optimizations=Optimizations.ORIGINAL)))
+    assert [(each.large_key, each.options.optimizations) for each in worker.seen] == [
+        ("large/a", Optimizations.ORIGINAL)
+    ]
 
 
 @between_processes

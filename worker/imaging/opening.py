@@ -13,6 +13,7 @@ from PIL import Image
 from common.domain.images.rendition import FailureCode, Measured
 from common.domain.jobs import abilities
 from common.domain.processings.processing import Processing, parse
+from common.domain.processings.render_options import RenderOptions
 from common.domain.processings.size_limits import check_size
 from common.domain.steps.output import MAX_SECOND
 from common.errors import PictureRefused
@@ -55,7 +56,7 @@ def header_of(data: bytes, processing: Processing, limits: Limits) -> Header:
     return Header(kind=kind, size=size)
 
 
-def measure(files: Files, processing_text: str, limits: Limits) -> Measured:
+def measure(files: Files, processing_text: str, limits: Limits, _options: RenderOptions) -> Measured:
     """A RenderFunction that measures a file, or the processing's page of a PDF.
 
     It writes nothing.

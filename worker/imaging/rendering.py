@@ -12,7 +12,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice, repeat
 from pathlib import Path
-from typing import Any
 
 from PIL import Image
 
@@ -21,6 +20,7 @@ from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import Processing
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.domain.processings.size_limits import check_size
 from common.domain.sources.optimizations import Optimizations
 from common.errors import PictureRefused, readable_size
@@ -86,41 +86,31 @@ class _Plan:
     for_frames: Processing
 
 
-def render(
-    files: Files,
-    processing_text: str,
-    limits: Limits,
-    *,
-    keeps_credit: bool = False,
-    reads_embedded: bool = False,
-    is_quick: bool = False,
-    optimizations: Optimizations = Optimizations.NONE,
-) -> Rendered:
+def render(files: Files, processing_text: str, limits: Limits, options: RenderOptions = DEFAULT_OPTIONS) -> Rendered:
     """Renders the source as the canonical `processing_text` says, and writes the result to the target.
-
-    `Renderer.render` explains the options.
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit.
     """
     requested = processing.parse(processing_text)
-    source = _read_source(files, limits, is_quick=is_quick and requested.effort is not Effort.HIGH)
+    source = _read_source(files, limits, is_quick=options.is_quick and requested.effort is not Effort.HIGH)
 
     with damage_is_refused():
         requested = resolve_gamut(requested, source.data, limits)
         header, frames = source.decode(requested)
         requested = with_marks(requested.applied_to(header.kind), header.upright_size, files.marks, limits)
 
-    metadata = Metadata.read(source.data, header.kind) if keeps_credit or reads_embedded else Metadata([])
+    needs_metadata = options.keeps_credit or options.reads_embedded
+    metadata = Metadata.read(source.data, header.kind) if needs_metadata else Metadata([])
     if requested.output_format(header.kind).traits.is_cleaned:
         rendered = _write_cleaned_svg(source, frames, header.size)
     else:
         plan = _plan_result(source, header, requested)
-        credit = metadata.credit() if keeps_credit else Credit()
-        rendered = _write_pixels(source, header, frames, plan, optimizations, credit)
-    return replace(rendered, embedded=metadata.embedded()) if reads_embedded else rendered
+        credit = metadata.credit() if options.keeps_credit else Credit()
+        rendered = _write_pixels(source, header, frames, plan, options.optimizations, credit)
+    return replace(rendered, embedded=metadata.embedded()) if options.reads_embedded else rendered
 
 
-def read_embedded(files: Files, _processing_text: str, _limits: Limits) -> Embedded:
+def read_embedded(files: Files, _processing_text: str, _limits: Limits, _options: RenderOptions) -> Embedded:
     """A RenderFunction that only reads what the source says about itself."""
     data = files.read_source()
     kind = recognize(data)
@@ -128,14 +118,19 @@ def read_embedded(files: Files, _processing_text: str, _limits: Limits) -> Embed
 
 
 def render_file(
-    source: Path, target: Path, processing_text: str, limits: Limits, marks: Sequence[Path] = (), **options: Any
+    source: Path,
+    target: Path,
+    processing_text: str,
+    limits: Limits,
+    marks: Sequence[Path] = (),
+    options: RenderOptions = DEFAULT_OPTIONS,
 ) -> Rendered:
     """Does what `render` does, in this process and without its protection.
 
     For benchmarks, and for debugging a decoder.
     """
     with open_files(source, target, marks) as files:
-        return render(files, processing_text, limits, **options)
+        return render(files, processing_text, limits, options)
 
 
 def _read_source(files: Files, limits: Limits, *, is_quick: bool) -> _Source:
@@ -289,4 +284,4 @@ def rehearse() -> None:
     blank.save(source, "JPEG", xmp=b"<xmpmeta/>")
     # Python specializes a function within its first few calls. More renders would only delay the start.
     for text in ("resize:104|grayscale", "resize:104", "resize:104|format:webp") * 3:
-        render(Files(source, io.BytesIO()), text, Limits(), reads_embedded=True)
+        render(Files(source, io.BytesIO()), text, Limits(), RenderOptions(reads_embedded=True))

@@ -19,6 +19,7 @@ from common.domain.processings import processing
 from common.domain.processings.processing import Processing
 from common.domain.processings.reduced_decoding import large_jpeg_box
 from common.domain.processings.reduced_steps import needs_translation
+from common.domain.processings.render_options import RenderOptions
 from common.domain.processings.size_limits import is_large_jpeg
 from common.formats import Format, Limits, sniff
 from common.formats.header import Header
@@ -39,7 +40,7 @@ _KEPT_FORMATS = (Format.HEIC, Format.AVIF, Format.PNG, Format.JXL)
 _LEAST_KEPT_PIXELS = 1_000_000
 
 
-def share(files: Files, text: str, limits: Limits) -> None:
+def share(files: Files, text: str, limits: Limits, _options: RenderOptions) -> None:
     """Makes the shared picture of the source, and writes its pixels to the target.
 
     Raises the same errors as rendering it.

@@ -15,6 +15,7 @@ from common.domain.images.rendition import Remake, Result
 from common.domain.jobs.job import Check, Job
 from common.domain.jobs.report import Tally
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import RenderOptions
 from common.observability.telemetry import IN_PROGRESS, QUEUE_SECONDS, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -105,6 +106,7 @@ class Attempt:
         original = await files.source(job)
         steps = parse(job.task.processing)
         watermarks = [await files.mark(job, mark_id, new_path) for mark_id in steps.marks]
+        options = RenderOptions(reads_embedded=job.reads_embedded)
 
         with stage("render"):
             async with self._worker.held.process(self._image.claim, job):
@@ -112,7 +114,7 @@ class Attempt:
                 target = new_path() if isinstance(original, Path) else ResultBuffer(new_path)
                 await files.share(renderer, job)  # decodes once for all of the image's jobs
                 rendered = await renderer.render(
-                    original, target, steps, job.owner, watermarks, files.shared, reads_embedded=job.reads_embedded
+                    original, target, steps, job.owner, watermarks, files.shared, options=options
                 )
 
         content = target.content if isinstance(target, ResultBuffer) else target

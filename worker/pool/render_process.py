@@ -20,11 +20,12 @@ from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import cache
 from pathlib import Path
-from typing import Concatenate, NamedTuple, NoReturn, Self
+from typing import NamedTuple, NoReturn, Self
 from uuid import UUID
 
 from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
+from common.domain.processings.render_options import RenderOptions
 from common.domain.steps.plugin import PluginFailed
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
@@ -32,9 +33,9 @@ from worker.pool.files import MAX_FILES, Files
 from worker.pool.last_picture import LastPicture
 from worker.pool.sandbox import Sandbox
 
-# Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if
-# that isn't a result, or what it has read. It also gets those options of `Renderer.render` that are set.
-RenderFunction = Callable[Concatenate[Files, str, Limits, ...], Rendered | Measured | Embedded | None]
+# Takes the files, the canonical text of the processing, the limits and the options. Returns what it wrote to the
+# target, or None if that isn't a result, or what it has read.
+RenderFunction = Callable[[Files, str, Limits, RenderOptions], Rendered | Measured | Embedded | None]
 
 # The maximum size of a request, and of what is received at once.
 MESSAGE_BYTES = 1 << 16
@@ -59,7 +60,7 @@ _GLIBC = ctypes.CDLL(None) if hasattr(ctypes.CDLL(None), "mallopt") else None
 class ChildRequest(NamedTuple):
     """What the worker asks of a render process.
 
-    `function` names a RenderFunction, as `module:name`, which gets `keywords` too.
+    `function` names a RenderFunction, as `module:name`.
 
     If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends the process, even in the middle of C code. The
     render may take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left there.
@@ -68,7 +69,7 @@ class ChildRequest(NamedTuple):
     mark_count: int
     function: str
     processing: str
-    keywords: dict[str, object]
+    options: RenderOptions
     limits: Limits
     cpu_seconds: float
     more_bytes: int
@@ -128,7 +129,7 @@ def render_in_child(last: LastPicture, descriptors: list[int], request: ChildReq
         render: RenderFunction = getattr(sys.modules[module], name)
         with ExitStack() as closing:
             files = Files.received(descriptors, request.mark_count, closing, last)
-            return render(files, request.processing, request.limits, **request.keywords)
+            return render(files, request.processing, request.limits, request.options)
     except PictureRefused as error:
         return error.failure
     except PluginFailed as error:

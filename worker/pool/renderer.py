@@ -21,7 +21,7 @@ import os
 import signal
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import BinaryIO, Self
 
@@ -30,7 +30,7 @@ from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.jobs import abilities
 from common.domain.processings.processing import Processing
-from common.domain.sources.optimizations import Optimizations
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.domain.steps.plugin import PluginFailed, PluginStep
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import SNIFFED_BYTES, Format, Size, sniff
@@ -79,7 +79,7 @@ class _ProcessKilled(Exception):
 class _Request:
     """One piece of work for a render process.
 
-    `function` names what the process runs, as `module:name`. It gets `keywords` as further arguments.
+    `function` names what the process runs, as `module:name`. `cpu_seconds` is the limit that applies.
     """
 
     function: str
@@ -87,7 +87,7 @@ class _Request:
     processing: Processing
     owner: str
     cpu_seconds: float
-    keywords: dict[str, object] = field(default_factory=dict)
+    options: RenderOptions = DEFAULT_OPTIONS
 
 
 class RenderPool:
@@ -141,21 +141,12 @@ class RenderPool:
         marks: Sequence[Path | bytes] = (),
         shared: BinaryIO | None = None,
         *,
-        cpu_seconds: float | None = None,
-        is_quick: bool = False,
-        optimizations: Optimizations = Optimizations.NONE,
-        keeps_credit: bool = False,
-        reads_embedded: bool = False,
+        options: RenderOptions = DEFAULT_OPTIONS,
     ) -> Rendered:
         """Renders in a child, and checks its result. Cancelling this ends the child."""
-        options = {
-            "is_quick": is_quick,
-            "optimizations": optimizations,
-            "keeps_credit": keeps_credit or self._settings.keep_copyright,
-            "reads_embedded": reads_embedded,
-        }
-        # A render function need not accept the options that aren't set.
-        keywords: dict[str, object] = {name: value for name, value in options.items() if value}
+        if self._settings.keep_copyright:
+            options = replace(options, keeps_credit=True)
+        cpu_seconds = self._cpu_limit(options.cpu_seconds)
 
         with open_target(target) as written:
             # The inputs are closed first, so that their memory is free before the result is read.
@@ -163,7 +154,7 @@ class RenderPool:
                 source_file = inputs.enter_context(open_source(source))
                 mark_files = [inputs.enter_context(open_source(mark)) for mark in marks]
                 files = Files(source_file, written, shared, mark_files)
-                request = _Request(self._render, files, processing, owner, self._cpu_limit(cpu_seconds), keywords)
+                request = _Request(self._render, files, processing, owner, cpu_seconds, options)
                 rendered = await self._result_of(request)
 
             if not isinstance(rendered, Rendered):
@@ -266,7 +257,7 @@ class RenderPool:
             mark_count=len(request.files.marks),
             function=request.function,
             processing=request.processing.canonical,
-            keywords=request.keywords,
+            options=request.options,
             limits=self._settings.limits,
             cpu_seconds=request.cpu_seconds,
             more_bytes=self._settings.render_memory_bytes,

@@ -110,16 +110,7 @@ class RequestRenderer:
             began = time.monotonic()
             with stage("render"):
                 rendered = await self._renderer.render(
-                    original,
-                    target,
-                    steps,
-                    request.lane.owner,
-                    marks,
-                    cpu_seconds=request.cpu_seconds,
-                    is_quick=request.is_quick,
-                    optimizations=request.optimizations,
-                    keeps_credit=request.keeps_credit,
-                    reads_embedded=request.reads_embedded,
+                    original, target, steps, request.lane.owner, marks, options=request.options
                 )
         made_at = datetime.now(UTC)
         content = target.content

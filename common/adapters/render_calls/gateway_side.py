@@ -323,11 +323,7 @@ def _message_of(request: AnyRequest) -> RenderMessage | MeasureMessage:
         processing=request.processing,
         large_key=request.large_key,
         marks=request.marks,
-        is_quick=request.is_quick,
-        cpu_seconds=request.cpu_seconds,
-        leeway=request.optimizations.value,
-        keeps_credit=request.keeps_credit,
-        reads_embedded=request.reads_embedded,
+        options=request.options,
         request_id=request_id,
         traceparent=traceparent(),
     )

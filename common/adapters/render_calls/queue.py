@@ -7,14 +7,15 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
-from typing import Literal, NamedTuple, Protocol
+from typing import Any, Literal, NamedTuple, Protocol
 from uuid import UUID
 
-from pydantic import TypeAdapter
+from pydantic import SerializerFunctionWrapHandler, TypeAdapter, model_serializer, model_validator
 
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
 from common.domain.jobs.job import Lane
+from common.domain.processings.render_options import RenderOptions
 from common.domain.sources.optimizations import Optimizations
 from common.ports.renderer import Measured
 
@@ -92,6 +93,9 @@ class RenderMessage:
     """A RenderRequest as a message.
 
     If `original` isn't set, the original's bytes follow the JSON.
+
+    In the JSON, the options stand beside the other fields, and `optimizations` is called `leeway`. Other releases write
+    and read them there.
     """
 
     account: Lane  # the name that other releases read
@@ -99,13 +103,25 @@ class RenderMessage:
     processing: str
     large_key: str
     marks: tuple[RawObject, ...]
-    is_quick: bool
-    cpu_seconds: float | None
-    leeway: int = Optimizations.NONE.value  # the request's `optimizations`
-    keeps_credit: bool = False
-    reads_embedded: bool = False
+    options: RenderOptions
     request_id: str | None
     traceparent: str | None
+
+    @model_serializer(mode="wrap")
+    def _spread_options(self, serialize: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        fields: dict[str, Any] = serialize(self)
+        fields.update(fields.pop("options"))
+        fields["leeway"] = fields.pop("optimizations")
+        return fields
+
+    @model_validator(mode="before")
+    @classmethod
+    def _gather_options(cls, fields: object) -> object:
+        if not isinstance(fields, dict):
+            return fields
+        # The validation of RenderOptions ignores the fields that aren't its own.
+        options = fields | {"optimizations": fields.get("leeway", Optimizations.NONE)}
+        return fields | {"options": options}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

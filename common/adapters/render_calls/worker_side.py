@@ -23,7 +23,6 @@ from common.adapters.render_calls.queue import (
     decode,
     encode,
 )
-from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.variant import Variant
 from common.errors import PassedOn, Unavailable
 from common.observability.telemetry import log
@@ -208,11 +207,7 @@ def _request_in(message: RenderMessage | MeasureMessage, file: bytes, tried_by: 
         processing=message.processing,
         large_key=message.large_key,
         marks=message.marks,
-        is_quick=message.is_quick,
-        cpu_seconds=message.cpu_seconds,
-        optimizations=Optimizations(message.leeway),
-        keeps_credit=message.keeps_credit,
-        reads_embedded=message.reads_embedded,
+        options=message.options,
         tried_by=tried_by,
     )
 

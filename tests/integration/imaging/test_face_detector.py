@@ -9,6 +9,7 @@ from PIL import Image, ImageDraw, ImageFilter
 
 from common.config.settings import Settings
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import RenderOptions
 from common.domain.sources.optimizations import Optimizations
 from common.runtime.face_models import are_installed
 from tests.support.files.pictures import jpeg
@@ -112,7 +113,7 @@ async def test_no_crop_frame_or_watermark_shows_a_hidden_face(pool, tmp_path):
 
     async def rendered(steps, *frames, marks=(), **how):
         frames[0].save(source, "PNG", save_all=True, append_images=frames[1:])
-        await pool.render(source, out, parse(steps), "owner", marks, **how)
+        await pool.render(source, out, parse(steps), "owner", marks, options=RenderOptions(**how))
         return Image.open(BytesIO(out.read_bytes()))
 
     whole = await rendered("redact:faces", scene, is_quick=True, optimizations=Optimizations.ORIGINAL)

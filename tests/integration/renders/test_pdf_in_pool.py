@@ -10,6 +10,7 @@ from PIL import Image, ImageStat
 from common.config.settings import Settings
 from common.domain.images.rendition import FailureCode, Measured
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import RenderOptions
 from common.errors import PictureRefused
 from tests.support.files.pdf_files import page, pdf, stream, text_page
 from worker.imaging.text import fonts
@@ -59,7 +60,11 @@ async def test_a_costly_page_fails_alone(tmp_path):
         for number, seconds, code in ((2, 0.3, FailureCode.TIME_LIMIT), (3, None, FailureCode.MEMORY_LIMIT)):
             with pytest.raises(PictureRefused) as raised:
                 await pool.render(
-                    data, tmp_path / "out", parse(f"page:{number}|resize:2000"), "owner", cpu_seconds=seconds
+                    data,
+                    tmp_path / "out",
+                    parse(f"page:{number}|resize:2000"),
+                    "owner",
+                    options=RenderOptions(cpu_seconds=seconds),
                 )
             assert raised.value.failure_code is code
         assert (await pool.render(data, tmp_path / "out", parse("page:1"), "owner")).width == 400

@@ -24,6 +24,7 @@ import pytest
 from common.config.settings import load
 from common.domain.images.rendition import Rendered
 from common.domain.processings import processing
+from common.domain.processings.render_options import RenderOptions
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
 from tests.support.files.seeds import hostile, seeds
@@ -68,7 +69,7 @@ _ATTACKS: dict[str, Callable[[Path, int], object]] = {
 }
 
 
-def _attack(files: Files, text: str, limits: Limits) -> Rendered:
+def _attack(files: Files, text: str, limits: Limits, options: RenderOptions) -> Rendered:
     """Writes which attacks weren't forbidden.
 
     A thread makes them, because decoders have threads.
@@ -92,7 +93,7 @@ def _attack(files: Files, text: str, limits: Limits) -> Rendered:
     return RENDERED
 
 
-def _respond_falsely(files: Files, text: str, limits: Limits) -> Rendered:
+def _respond_falsely(files: Files, text: str, limits: Limits, options: RenderOptions) -> Rendered:
     """Sends the source as its response, unless that is empty."""
     files.target.write(b"1")
     files.target.flush()
@@ -106,7 +107,7 @@ def _respond_falsely(files: Files, text: str, limits: Limits) -> Rendered:
 _targets: list[int] = []
 
 
-def _write_to_all_targets(files: Files, text: str, limits: Limits) -> Rendered:
+def _write_to_all_targets(files: Files, text: str, limits: Limits, options: RenderOptions) -> Rendered:
     """Keeps each target open, and appends each source to all of them."""
     _targets.append(os.dup(files.target.fileno()))
     for target in _targets:

@@ -14,6 +14,7 @@ import pytest
 from common.config.settings import load
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import RenderOptions
 from common.errors import RenderInterrupted
 from common.ports.blob_store import IN_MEMORY_BYTES
 from common.ports.renderer import ResultBuffer
@@ -27,7 +28,7 @@ STEPS = parse("flip")
 _kept = []
 
 
-def _copy_and_spoil(files, text, limits):
+def _copy_and_spoil(files, text, limits, options):
     """Writes the content of all its other files to the target.
 
     Then overwrites them, and every file of earlier renders.
@@ -72,7 +73,7 @@ async def test_the_wish_for_a_quick_render_reaches_the_render_process(pool):
     quick = ResultBuffer(pytest.fail)
 
     await pool.render(photo_jpeg(400, 300), usual, parse("resize:190"), "alice")
-    await pool.render(photo_jpeg(400, 300), quick, parse("resize:190"), "alice", is_quick=True)
+    await pool.render(photo_jpeg(400, 300), quick, parse("resize:190"), "alice", options=RenderOptions(is_quick=True))
 
     assert usual.content != quick.content
 

@@ -12,6 +12,7 @@ from PIL import Image
 from common.config.settings import Settings
 from common.domain.images.rendition import FailureCode
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import RenderOptions
 from common.errors import PictureRefused
 from worker.pool.renderer import RenderPool
 
@@ -85,7 +86,9 @@ async def test_a_filter_that_needs_too_much_memory_fails_for_good(tmp_path):
 async def test_a_render_may_have_a_shorter_time_limit(pool, owner, tmp_path):
     content = b'<svg width="10" height="10">' + b'<circle r="20" opacity="0.5"/>' * 5000 + b"</svg>"
     with pytest.raises(PictureRefused, match=r"more than 0\.2 seconds") as refused:
-        await pool.render(content, tmp_path / "out", parse("resize:2000"), owner, cpu_seconds=0.2)
+        await pool.render(
+            content, tmp_path / "out", parse("resize:2000"), owner, options=RenderOptions(cpu_seconds=0.2)
+        )
     assert (await pool.render(content, tmp_path / "out", parse("resize:8"), owner)).width == 8
 
     assert refused.value.failure_code is FailureCode.TIME_LIMIT

@@ -20,7 +20,7 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import decode
 from common.domain.jobs.report import Tally
-from common.domain.sources.optimizations import Optimizations
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.usecases.fetch_file import MarkFiles
 from common.wiring.sources import open_budgets
 from gateway.cloudinary import upload_picture
@@ -62,13 +62,13 @@ def _read(file):
 
 
 class _Renderer(FakeRenderer):
-    async def render(self, source, target, processing, owner, marks=(), shared=None, **how):
+    async def render(self, source, target, processing, owner, marks=(), shared=None, *, options=DEFAULT_OPTIONS):
         written = BytesIO()
         rendered = render(
             Files(BytesIO(_read(source)), written, None, [BytesIO(_read(each)) for each in marks]),
             processing.canonical,
             LIMITS,
-            optimizations=how.get("optimizations", Optimizations.NONE),
+            RenderOptions(optimizations=options.optimizations),
         )
         if isinstance(target, Path):
             target.write_bytes(written.getvalue())

@@ -15,6 +15,7 @@ from common.domain.images.rendition import FailureCode
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import decode
 from common.domain.jobs.report import Tally
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import PictureRefused
 from common.usecases.fetch_file import MarkFiles
 from gateway.state import Gateway
@@ -39,7 +40,7 @@ def made(original, processing):
 
 
 class TellingRenderer(FakeRenderer):
-    async def render(self, source, target, processing, owner, marks=(), shared=None, **how):
+    async def render(self, source, target, processing, owner, marks=(), shared=None, *, options=DEFAULT_OPTIONS):
         source = source if isinstance(source, bytes) else source.read_bytes()
         if source == DAMAGED:
             raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The file is damaged.")

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from cli.main import main
 from common.domain.images.rendition import Rendered
+from common.domain.processings.render_options import RenderOptions
 from common.formats import Limits
 from tests.support.files.pictures import jpeg_segment, photo_jpeg, with_segments
 from worker import app
@@ -29,13 +30,13 @@ def with_mood(mood: bytes, seed: int = 1) -> bytes:
     return with_segments(photo_jpeg(120, 90, seed), jpeg_segment(0xFE, mood))
 
 
-def render(files: Files, text: str, limits: Limits, **how) -> Rendered:
+def render(files: Files, text: str, limits: Limits, options: RenderOptions) -> Rendered:
     content = files.read_source()
     if DEADLY in content:
         os._exit(1)
     if SLOW in content:
         time.sleep(SLOW_SECONDS)
-    return imaging.render(files, text, limits, **how)
+    return imaging.render(files, text, limits, options)
 
 
 if __name__ == "__main__":

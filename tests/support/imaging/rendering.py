@@ -14,6 +14,7 @@ from PIL import Image
 
 from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
+from common.domain.processings.render_options import RenderOptions
 from common.errors import PictureRefused
 from common.formats import Limits
 from worker.imaging.rendering import render_file
@@ -32,13 +33,13 @@ def render(
     steps: str = processing.DEFAULT,
     limits: Limits = LIMITS,
     marks: Sequence[Path] = (),
-    **how: Any,
+    **options: Any,
 ) -> tuple[Rendered, bytes]:
     source = folder / "source"
     target = folder / "target"
     source.write_bytes(content)
     target.unlink(missing_ok=True)
-    rendered = render_file(source, target, steps, limits, marks, **how)
+    rendered = render_file(source, target, steps, limits, marks, RenderOptions(**options))
     return rendered, target.read_bytes()
 
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 import numpy
 
 from common.domain.images.rendition import Rendered
+from common.domain.processings.render_options import RenderOptions
 from common.formats import Limits
 from worker.pool.files import Files
 from worker.pool.render_process import memory_bytes
@@ -19,7 +20,7 @@ from worker.pool.render_process import memory_bytes
 RENDERED = Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, width=1, height=1)
 
 
-def obey(files: Files, text: str, limits: Limits) -> Rendered:
+def obey(files: Files, text: str, limits: Limits, options: RenderOptions) -> Rendered:
     """The source's first word says what to do.
 
     The target tells the test which process did it.

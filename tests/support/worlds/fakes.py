@@ -18,6 +18,7 @@ from common.domain.ids import uuid7
 from common.domain.images.embedded import Embedded
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import BlobNotFound, EventsExpired, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head
@@ -200,7 +201,9 @@ class FakeRenderer:
     def abilities(self):
         return "fonts (few)"
 
-    async def render(self, source, target, processing, owner, marks=(), shared=None, **how) -> Rendered:
+    async def render(
+        self, source, target, processing, owner, marks=(), shared=None, *, options=DEFAULT_OPTIONS
+    ) -> Rendered:
         if self._errors:
             raise self._errors.pop(0)
         if isinstance(target, Path):

@@ -28,6 +28,7 @@ from common.domain.jobs.job import Job, RetryPolicy
 from common.domain.jobs.message import JobMessage, decode
 from common.domain.jobs.report import Tally
 from common.domain.processings.processing import DEFAULT, Processing, parse
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
 from common.observability.tracing import traceparent
@@ -71,7 +72,9 @@ class ScriptedRenderer(FakeRenderer):
         self.meanwhile: Callable[[], Awaitable[object]] | None = None
         self.calls = 0
 
-    async def render(self, source, target, processing, owner, marks=(), shared=None, **how) -> Rendered:
+    async def render(
+        self, source, target, processing, owner, marks=(), shared=None, *, options=DEFAULT_OPTIONS
+    ) -> Rendered:
         self.calls += 1
         if self.meanwhile is not None:
             await self.meanwhile()

@@ -5,6 +5,7 @@ import io
 import pytest
 from PIL import Image
 
+from common.domain.processings.render_options import RenderOptions
 from common.domain.sources.optimizations import Optimizations
 from common.formats import Limits, png
 from common.formats.check_upload import read_header
@@ -32,7 +33,7 @@ def test_only_an_opaque_or_reused_palette_has_fewer_than_8_bits(alpha, bits, opt
     picture = photo(256, 256).quantize(1 << bits)
     original = saved("PNG", picture, transparency=bytes([alpha]), bits=bits)
     target = io.BytesIO()
-    render(Files(io.BytesIO(original), target), "format:png", Limits(), optimizations=optimizations)
+    render(Files(io.BytesIO(original), target), "format:png", Limits(), RenderOptions(optimizations=optimizations))
     header = read_header(target.getvalue(), Limits())
     assert (header.colour_type, header.depth) == (
         png.PALETTE,

@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 import pytest
 from PIL import Image, ImageSequence, PngImagePlugin
 
+from common.domain.processings.render_options import RenderOptions
 from common.formats import Format, sniff
 from tests.support.files.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, read_credit, saved, sources, xmp
 from tests.support.imaging.rendering import BLUE, LIMITS
@@ -27,7 +28,7 @@ RIGHTS = "http://ns.adobe.com/xap/1.0/rights/"
 EXTENSION = "http://iptc.org/std/Iptc4xmpExt/2008-02-29/"
 PLUS = "http://ns.useplus.org/ldf/xmp/1.0/"
 NAMESPACES = f'xmlns:p="{PHOTOSHOP}" xmlns:w="{RIGHTS}" xmlns:i="{EXTENSION}" xmlns:u="{PLUS}"'
-render_with_credit = partial(render, keeps_credit=True)
+render_with_credit = partial(render, options=RenderOptions(keeps_credit=True))
 
 
 def result(content, steps, function=render_with_credit):

@@ -10,6 +10,7 @@ import pytest
 
 from common.adapters.render_calls.queue import MAX_JSON_BYTES
 from common.domain.images.embedded import Embedded
+from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly
 from tests.support.files.credited_files import exif, png, saved, sources, xmp
@@ -50,7 +51,7 @@ DATE_CREATED = 'xmlns:p="http://ns.adobe.com/photoshop/1.0/" p:DateCreated="{}"'
 
 
 def read(content):
-    return read_embedded(Files(io.BytesIO(content), io.BytesIO()), "", LIMITS)
+    return read_embedded(Files(io.BytesIO(content), io.BytesIO()), "", LIMITS, DEFAULT_OPTIONS)
 
 
 def as_exiftool_reads(name, tags):
@@ -90,7 +91,9 @@ def test_a_file_says_what_exiftool_reads_in_it(name, tags, taken_at):
     content = (FOLDER / name).read_bytes()
     expected = Embedded(**as_exiftool_reads(name, tags), taken_at=taken_at)
 
-    rendered = render(Files(io.BytesIO(content), io.BytesIO()), "format:png", LIMITS, reads_embedded=True)
+    rendered = render(
+        Files(io.BytesIO(content), io.BytesIO()), "format:png", LIMITS, RenderOptions(reads_embedded=True)
+    )
 
     assert rendered.embedded == expected
     assert read(content) == expected
@@ -153,7 +156,7 @@ def test_the_longest_facts_are_cut_and_fit_into_every_message():
     credit = f'xmlns:p="http://ns.adobe.com/photoshop/1.0/" p:Credit="{text}"'
     content = saved("WEBP", xmp=xmp(f"{fields}<d:subject><r:Bag>{keywords}</r:Bag></d:subject>", credit))
 
-    rendered = render(Files(io.BytesIO(content), io.BytesIO()), "flip", LIMITS, reads_embedded=True)
+    rendered = render(Files(io.BytesIO(content), io.BytesIO()), "flip", LIMITS, RenderOptions(reads_embedded=True))
 
     lengths = [len(value) for value in asdict(rendered.embedded).values()]
     assert lengths == [500, 5000, 294, 1000, 1000, 2000, 0]

@@ -12,6 +12,7 @@ from PIL import Image, ImageSequence
 
 from common.domain.processings.cost import render_seconds
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from gateway.dialects import Original
@@ -159,7 +160,7 @@ def test_every_render_of_a_jpeg_searches_the_same_pixels(tmp_path, searched):
     render(tmp_path, content, "resize:20x20:fill:face", is_quick=True)
     render(tmp_path, content, "resize:900x900:fill:face|grayscale")
     with open_files(tmp_path / "source", shared_beside(tmp_path / "source")) as files:
-        share(files, "resize:500x350:stretch", Limits())
+        share(files, "resize:500x350:stretch", Limits(), DEFAULT_OPTIONS)
 
     assert render(tmp_path, content, AVATAR)[1] == alone
     assert searched == [(1000, 700)] * 4

@@ -11,6 +11,7 @@ import pytest
 from PIL import Image, ImageCms
 
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.formats import Limits
 from tests.support.files.heif_files import coded, colours, heif
 from tests.support.files.pictures import jpeg, linear_profile, png, stored
@@ -159,7 +160,7 @@ def test_a_shared_picture_serves_only_renditions_of_its_gamut(tmp_path, shared_w
     source.write_bytes(content)
     shared = shared_processing((1200, 900), [parse(f"resize:{width}{shared_with}") for width in (40, 20)])
     with open_files(source, shared_beside(source)) as files:
-        share(files, shared.canonical, Limits())
+        share(files, shared.canonical, Limits(), DEFAULT_OPTIONS)
 
     wide, narrow = (
         image(tmp_path, content, f"resize:20|format:png{more}").getpixel((5, 5)) for more in ("|gamut:p3", "")

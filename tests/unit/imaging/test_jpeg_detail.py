@@ -9,6 +9,7 @@ from PIL import Image, ImageChops, ImageStat
 
 from common.domain.images.rendition import FailureCode
 from common.domain.processings import processing
+from common.domain.processings.render_options import RenderOptions
 from common.errors import ImageProcessorError, PictureRefused
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
@@ -34,7 +35,7 @@ def progressive(size=(1203, 901), quality=75, **options):
 
 
 def rendered(content, steps, **how):
-    render(Files(io.BytesIO(content), result := io.BytesIO()), f"{steps}|format:bmp", Limits(), **how)
+    render(Files(io.BytesIO(content), result := io.BytesIO()), f"{steps}|format:bmp", Limits(), RenderOptions(**how))
     return Image.open(result)
 
 

@@ -6,6 +6,7 @@ import pytest
 from PIL import Image
 
 from common.domain.processings.quality import fitted, max_retries
+from common.domain.processings.render_options import RenderOptions
 from common.formats import Limits
 from tests.support.files.pictures import jpeg, photo, photo_png
 from tests.support.imaging.rendering import BLUE, LIMITS, RED, WHITE, image, is_near, refusal, render
@@ -85,5 +86,8 @@ def test_a_credit_counts_as_part_of_the_file(tmp_path):
     most = len(render(tmp_path, jpeg(photo(120, 90), exif=exif), "flip")[1])
 
     with open_files(tmp_path / "source", tmp_path / "credited", ()) as files:
-        assert rendering.render(files, f"flip|max-bytes:{most}", LIMITS, keeps_credit=True).size_bytes <= most
+        assert (
+            rendering.render(files, f"flip|max-bytes:{most}", LIMITS, RenderOptions(keeps_credit=True)).size_bytes
+            <= most
+        )
     assert b"All rights reserved." in (tmp_path / "credited").read_bytes()

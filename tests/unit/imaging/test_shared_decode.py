@@ -8,6 +8,7 @@ import pytest
 from PIL import Image, ImageChops, ImageStat
 
 from common.domain.processings.processing import Processing, parse
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import PictureRefused
 from common.formats import Limits, Size
 from tests.support.files.pictures import exif_block, jpeg, photo, png, with_exif
@@ -30,7 +31,7 @@ def _share(source: Path, size: Size, renditions: list[str]) -> Processing | None
     requested = shared_processing(size, [parse(steps) for steps in renditions])
     if requested is not None:
         with open_files(source, shared_beside(source)) as files:
-            share(files, requested.canonical, Limits())
+            share(files, requested.canonical, Limits(), DEFAULT_OPTIONS)
     return requested
 
 

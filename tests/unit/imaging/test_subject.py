@@ -11,6 +11,7 @@ import pytest
 from PIL import Image, ImageDraw, ImageSequence
 
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import InvalidProcessing
 from common.formats import Limits
 from tests.support.files.pictures import exif_block, jpeg, photo, png, with_exif
@@ -174,6 +175,6 @@ def test_other_renditions_make_no_difference(tmp_path):
     content = jpeg(photo(900, 600))
     alone = render(tmp_path, content, SQUARE)[1]
     with open_files(tmp_path / "source", shared_beside(tmp_path / "source")) as files:
-        share(files, "resize:450x300:stretch", Limits())
+        share(files, "resize:450x300:stretch", Limits(), DEFAULT_OPTIONS)
 
     assert render(tmp_path, content, SQUARE)[1] == alone

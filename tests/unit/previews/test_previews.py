@@ -71,7 +71,7 @@ async def test_a_preview_has_a_links_quality_and_leaves_nothing(picture, method)
 
         assert (response.status_code, response.content) == (200, picture if method == "GET" else b"")
         assert (response.headers["Cache-Control"], response.headers["Content-Length"]) == ("private", str(len(picture)))
-        assert [(call.processing, call.is_quick) for call in world.calls] == [("resize:20", False)]
+        assert [(call.processing, call.options.is_quick) for call in world.calls] == [("resize:20", False)]
         assert (objects(world), world.images.rows) == ({}, {})
 
 

@@ -7,6 +7,7 @@ from uuid import uuid4
 import pytest
 
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import RenderOptions
 from common.domain.sources.editions import EDITIONS
 from common.domain.sources.optimizations import Optimizations
 from common.formats import Format
@@ -45,8 +46,8 @@ async def test_only_a_variant_that_may_hold_edge_blocks_is_made_again(size, quer
     [
         ({}, []),
         ({"for_placeholder": True}, []),
-        ({"optimizations": Optimizations.LOSSLESS_WEBP}, []),
-        ({"optimizations": Optimizations.PALETTE}, [Format.PNG]),
+        ({"options": RenderOptions(optimizations=Optimizations.LOSSLESS_WEBP)}, []),
+        ({"options": RenderOptions(optimizations=Optimizations.PALETTE)}, [Format.PNG]),
     ],
 )
 def test_only_videos_raw_files_and_palettes_get_new_names(options, others):

@@ -46,7 +46,7 @@ async def call_for(url, accept="*/*", **fields):
         world.ports.budgets["cloud"] = WindowRateLimiter(600, 60)
         response = await world.http.get(url if url.startswith("/") else f"/s/shop/{url}", headers={"Accept": accept})
         assert response.status_code == 200, response.text
-        return world.calls[-1].processing, world.calls[-1].optimizations
+        return world.calls[-1].processing, world.calls[-1].options.optimizations
 
 
 @pytest.mark.parametrize(

@@ -108,7 +108,7 @@ async def test_many_first_requests_cause_one_render_and_no_row_or_message():
             await shown(world, signed(f"{CAT}?w=16"))
             await flush(world)
 
-        assert [(each.processing, each.lane, each.is_quick) for each in world.calls] == [
+        assert [(each.processing, each.lane, each.options.is_quick) for each in world.calls] == [
             ("resize:32|quality:80", Lane("alice", True, True), True),
             ("resize:16|quality:80", Lane("alice", True), True),
         ]
@@ -382,7 +382,7 @@ async def test_unsigned_drawing_gets_little_time_and_pays_for_a_timeout():
         report_cost(world, 2.1)
 
         assert [await status(world, f"/s/shop/a.svg?w={width}&fm=png") for width in (11, 12)] == [409, 429]
-        assert [each.cpu_seconds and round(each.cpu_seconds) for each in world.calls] == [None, None, 2]
+        assert [each.options.cpu_seconds and round(each.options.cpu_seconds) for each in world.calls] == [None, None, 2]
 
 
 async def test_copy_gets_the_placeholder_of_a_variant_that_shows_all_of_it():

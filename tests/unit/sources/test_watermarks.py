@@ -11,6 +11,7 @@ import pytest
 from common.config.sources import SourceSettings
 from common.domain.images.rendition import FailureCode
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from gateway.dialects import imgix, imgproxy, thumbor
@@ -243,7 +244,7 @@ async def test_picture_without_its_mark_is_an_error_that_isnt_cached(files):
 
 
 async def test_damaged_mark_is_refused_and_both_copies_stay(monkeypatch):
-    async def render(self, source, target, processing, owner, marks=(), shared=None, **how):
+    async def render(self, source, target, processing, owner, marks=(), shared=None, *, options=DEFAULT_OPTIONS):
         if processing.marks:
             raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The watermark can't be used.", processing.marks[0])
         return await FakeRenderer.render(self, source, target, processing, owner)

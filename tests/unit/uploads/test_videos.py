@@ -11,6 +11,7 @@ import pytest
 
 from common.domain.images.rendition import Measured
 from common.domain.processings.processing import parse
+from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits, samples
 from common.formats.check_upload import recognize
@@ -106,7 +107,7 @@ def test_a_worker_names_the_extra_that_it_lacks(content, module, extra, monkeypa
     monkeypatch.setitem(sys.modules, module, None)
 
     with pytest.raises(PictureRefused, match=f"the extra `{extra}`"):
-        measure(Files(BytesIO(content), BytesIO()), "", Limits())
+        measure(Files(BytesIO(content), BytesIO()), "", Limits(), DEFAULT_OPTIONS)
 
 
 def test_second_has_one_canonical_form():
