@@ -63,7 +63,7 @@ def signing_settings(data: Path | None) -> Settings:
     """
     from cli.one_process.served_folder import was_used_by_serve
     from cli.one_process.server_settings import configured_settings
-    from cli.one_process.settings import embedded_settings
+    from cli.one_process.settings import standalone_settings
 
     configured = configured_settings()
     has_link_keys = "link_keys" in configured.model_fields_set
@@ -71,7 +71,7 @@ def signing_settings(data: Path | None) -> Settings:
         data = _default_standalone_folder(configured)
     settings = settings_for(data)
     if data and not was_used_by_serve(data):
-        return embedded_settings(settings.gateway_port, data)
+        return standalone_settings(settings.gateway_port, data)
     if settings.has_development_link_key and not has_link_keys:
         raise WrongConfiguration("LINK_KEYS", _NO_SIGNING_KEY)
     return settings

@@ -162,7 +162,7 @@ def standalone(
 
     It needs no other service, and logs a demo user in. For production, use `serve`."""
     from cli.one_process.free_port import announce_free_port, port_of
-    from cli.one_process.settings import embedded_settings
+    from cli.one_process.settings import standalone_settings
     from cli.one_process.source_options import with_sample_source, with_trial_sources
     from cli.running import run
     from cli.server.standalone import run_standalone
@@ -173,7 +173,7 @@ def standalone(
     if port == 0:
         listener = announce_free_port("127.0.0.1")
         port = port_of(listener)
-    settings = with_trial_sources(embedded_settings(port, data), source or [])
+    settings = with_trial_sources(standalone_settings(port, data), source or [])
     if sample_folder and not source:
         settings = with_sample_source(settings, sample_folder)
     # `standalone` replaces some of the user's settings, such as the object store. Tell the user which.
@@ -254,10 +254,10 @@ def status(
     """Show the workers, and whether they keep up.
 
     It finds the installation as `doctor` does, and needs only its database."""
-    from cli.server.doctor.command import running_embedded_folder
+    from cli.server.doctor.command import running_data_folder
     from cli.server.status import run_status
 
-    run_status(quiet_settings(data or running_embedded_folder()), as_json=as_json)
+    run_status(quiet_settings(data or running_data_folder()), as_json=as_json)
 
 
 @app.command()
@@ -281,9 +281,9 @@ uses DATA_DIR,
     import asyncio
 
     from cli.one_process.source_options import with_named_and_recorded_sources
-    from cli.server.doctor.command import run_doctor, running_embedded_folder
+    from cli.server.doctor.command import run_doctor, running_data_folder
 
-    settings = quiet_settings(data or running_embedded_folder())
+    settings = quiet_settings(data or running_data_folder())
     settings = with_named_and_recorded_sources(settings, source or [], public_source or [])
     has_passed = asyncio.run(run_doctor(settings, as_json=as_json))
     if not has_passed:

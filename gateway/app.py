@@ -114,7 +114,7 @@ def create_app(
 
     Each one has its own routes and limits.
 
-    `issuer`: the embedded mode's token issuer, which serves Keycloak's addresses. `stopping`: set when the server
+    `issuer`: the standalone mode's token issuer, which serves Keycloak's addresses. `stopping`: set when the server
     stops.
     `guard`: says whether the database may be served, unless the caller has made sure of that.
     `example_url`: a source's picture that the web page offers.

@@ -73,9 +73,8 @@ def middleware(settings: Settings) -> list[Middleware]:
 
     CORS is outside everything that responds with an error, so that pages can read the errors too.
     """
-    is_embedded = settings.mode == "embedded"
     is_server = settings.mode == "server"
-    cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
+    cors = [Middleware(Cors, **_cors(settings.cors_origins, settings.is_standalone))] if settings.cors_origins else []
     hosts = settings.url_parser.hosts
     hides_probes = is_server or settings.hide_metrics
     # With a public URL, the route of /metrics asks for an admin, who may come through a proxy.
@@ -98,7 +97,7 @@ def middleware(settings: Settings) -> list[Middleware]:
         *cors,
         Middleware(
             Guard,
-            loopback_only=is_embedded,
+            loopback_only=settings.is_standalone,
             picture_hosts=hosts,
             not_forwarded=probes if hides_probes else (),
             hidden_metrics=metrics_at_hosts if hides_probes else {},
@@ -107,12 +106,12 @@ def middleware(settings: Settings) -> list[Middleware]:
     ]
 
 
-def _cors(origins: list[str], is_embedded: bool) -> dict[str, Any]:
+def _cors(origins: list[str], is_standalone: bool) -> dict[str, Any]:
     """Pages send tokens themselves, so cookies aren't needed.
 
-    In the embedded mode, `*` means every origin on this machine.
+    In the standalone mode, `*` means every origin on this machine.
     """
-    own = LOOPBACK_ORIGIN if is_embedded and "*" in origins else None
+    own = LOOPBACK_ORIGIN if is_standalone and "*" in origins else None
     return {
         "allow_origins": [origin for origin in origins if origin != "*"] if own else origins,
         "allow_origin_regex": own,
@@ -270,7 +269,7 @@ def _describe(traced: Span, method: str, route: str, path: str, status: int | No
 
 
 class Guard:
-    """Refuses requests whose headers are too long, or whose host is wrong in the embedded mode.
+    """Refuses requests whose headers are too long, or whose host is wrong in the standalone mode.
 
     It does so before anything parses them.
 

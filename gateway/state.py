@@ -82,7 +82,7 @@ class Gateway:
         )
         self.files = SourceFiles(ports, self.limits, self.sources.records, self.sources.lookups)
         self.variant_files = VariantFiles(ports, self.limits)
-        self.trial_access = TrialAccess(settings.named_sources.values() if settings.mode == "embedded" else ())
+        self.trial_access = TrialAccess(settings.named_sources.values() if settings.is_standalone else ())
         self.previews = Previews(ports, self.limits, self.renditions, self.stopping)
         self.urls = UrlTranslator(ports, self.limits, self.renditions, self.sources)
         # Both by the cloud's name.

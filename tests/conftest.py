@@ -37,7 +37,7 @@ hypothesis.settings.register_profile(
 )
 hypothesis.settings.load_profile("steady")
 
-SHARED_STACKS = {"stack", "embedded_stack", "serve_stack", "services_stack"}
+SHARED_STACKS = {"stack", "standalone_stack", "serve_stack", "services_stack"}
 
 
 def pytest_configure() -> None:

@@ -52,7 +52,7 @@ def _raw(picture: Image.Image) -> bytes:
 
 
 def _raw_with_jpeg(picture: Image.Image) -> bytes:
-    return dng(picture.size, scene=picture, embedded=picture)
+    return dng(picture.size, scene=picture, camera_preview=picture)
 
 
 def _open_heic(file: io.BytesIO) -> Image.Image:
@@ -70,7 +70,7 @@ def _open_raw(file: io.BytesIO) -> Image.Image:
         return Image.fromarray(raw.postprocess(half_size=raw.sizes.width >= 2 * WIDTH))
 
 
-def _open_embedded(file: io.BytesIO) -> Image.Image:
+def _open_camera_preview(file: io.BytesIO) -> Image.Image:
     with rawpy.imread(file) as raw:
         return Image.open(io.BytesIO(bytes(raw.extract_thumb().data)))
 
@@ -106,5 +106,5 @@ CASES = (
     _case("halftone fax", _fax),
     _case("video", _video, _open_video),
     _case("raw", _raw, _open_raw),
-    _case("raw with a JPEG", _raw_with_jpeg, _open_embedded),
+    _case("raw with a JPEG", _raw_with_jpeg, _open_camera_preview),
 )

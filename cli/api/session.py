@@ -118,7 +118,7 @@ async def found_service(settings: Settings, url: str | None, stop: asyncio.Event
         yield FoundService(with_scheme(url or default_address))
         return
     # These imports load the whole service, which takes seconds. Only a temporary service needs them.
-    from cli.one_process.demo_service import embedded_service
+    from cli.one_process.demo_service import standalone_service
     from cli.one_process.service import address_of
 
     temporary_settings = on_free_port(settings)
@@ -132,7 +132,7 @@ async def found_service(settings: Settings, url: str | None, stop: asyncio.Event
         f"It keeps the pictures in {temporary_settings.data_dir}.",
         err=True,
     )
-    async with embedded_service(temporary_settings, stop):
+    async with standalone_service(temporary_settings, stop):
         yield FoundService(address_of(temporary_settings), is_temporary=True)
 
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 @asynccontextmanager
-async def embedded_service(
+async def standalone_service(
     settings: Settings, stop: asyncio.Event, address: str = "", listener: socket.socket | None = None
 ) -> AsyncIterator[None]:
     """Runs everything in this process, until the end of the block or until `stop` is set.

@@ -20,7 +20,7 @@ MAX_SEARCHED = 500
 
 def example_url(settings: Settings) -> str | None:
     """Returns the URL of a picture in one of the public folders of `standalone`, or None."""
-    if settings.mode != "embedded":
+    if not settings.is_standalone:
         return None
     # The demo user can open a trial source's picture in the playground, so those sources come first.
     names = sorted(settings.sources, key=lambda name: not isinstance(settings.sources[name], TrialSource))

@@ -1,7 +1,7 @@
 """Builds the settings for a data folder, and locks the folder so that only one service uses it.
 
-A data folder holds the database and the pictures of `serve` or `standalone`. "Embedded" is the mode of `standalone`,
-and of the temporary service that a command such as `push` starts when no service is running.
+A data folder holds the database and the pictures of `serve` or `standalone`. The temporary service that a command such
+as `push` starts when no service is running has the settings of `standalone` too.
 
 The lock is the file `lock` in the folder. The service that holds the lock writes its address into that file, so that
 commands can find the service. This module imports neither the gateway nor the worker, so commands load it quickly.
@@ -28,8 +28,8 @@ UNFINISHED_BACKUP = "unfinished-backup"
 DATED_BACKUP = "????-??-??T??????"
 
 
-def embedded_settings(port: int | None = None, data: Path | None = None, **overrides: object) -> Settings:
-    """Returns settings for the embedded mode: on loopback, with local files, and with the built-in token issuer.
+def standalone_settings(port: int | None = None, data: Path | None = None, **overrides: object) -> Settings:
+    """Returns settings for the standalone mode: on loopback, with local files, and with the built-in token issuer.
 
     `port` and `data` default to GATEWAY_PORT and DATA_DIR. `overrides` are further settings, by name.
 
@@ -77,7 +77,7 @@ def folder_settings(data: Path) -> Settings:
     # that those settings are unused.
     with as_draft():
         if is_standalone_folder(data):
-            return embedded_settings(port, data)
+            return standalone_settings(port, data)
         return settings_with_recorded_store(configured)
 
 
@@ -88,7 +88,7 @@ def is_standalone_folder(data: Path) -> bool:
 
 
 def on_free_port(settings: Settings) -> Settings:
-    """Returns embedded settings for a temporary service, which listens on any free port.
+    """Returns standalone settings for a temporary service, which listens on any free port.
 
     The public URL keeps the configured port, so that the service's links work with a later `standalone`.
     """
@@ -96,7 +96,7 @@ def on_free_port(settings: Settings) -> Settings:
         probe.bind(("127.0.0.1", 0))
         free_port = probe.getsockname()[1]
     public_url = f"http://localhost:{settings.gateway_port}"
-    return embedded_settings(free_port, settings.data_dir).model_copy(update={"public_url": public_url})
+    return standalone_settings(free_port, settings.data_dir).model_copy(update={"public_url": public_url})
 
 
 @contextmanager

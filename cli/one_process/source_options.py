@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote
 
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from common.config.settings import Settings, load_draft
 from common.config.source_fields import NAME, SourceFields, TrialSource, read_source, read_sources
 from common.errors import WrongConfiguration
@@ -28,7 +28,7 @@ RECORD = "sources.json"
 
 
 def with_trial_sources(settings: Settings, options: Sequence[str]) -> Settings:
-    """Returns the embedded settings with a trial source for each `NAME=ORIGIN` or `ORIGIN`.
+    """Returns the standalone settings with a trial source for each `NAME=ORIGIN` or `ORIGIN`.
 
     Raises WrongConfiguration.
     """
@@ -38,7 +38,7 @@ def with_trial_sources(settings: Settings, options: Sequence[str]) -> Settings:
     for name in sources.keys() - settings.sources.keys():
         sources[name] = TrialSource(origin=sources[name].origin, public=True, unsigned=("all",))
     try:
-        return embedded_settings(settings.gateway_port, settings.data_dir, sources=sources)
+        return standalone_settings(settings.gateway_port, settings.data_dir, sources=sources)
     except WrongConfiguration as error:
         raise WrongConfiguration(OPTION, error.detail.removeprefix("SOURCES: ")) from None
 

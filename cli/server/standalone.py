@@ -21,7 +21,7 @@ from cli.messages import RequestFailed
 from cli.moving.push.command import with_default
 from cli.moving.push.report import PushReport
 from cli.moving.push.send_files import PushOptions, push
-from cli.one_process.demo_service import embedded_service
+from cli.one_process.demo_service import standalone_service
 from cli.one_process.example_url import how_to_see
 from cli.one_process.service import address_of
 from cli.one_process.settings import on_free_port, service_using
@@ -138,7 +138,7 @@ async def _start_or_reuse_service(
         settings = on_free_port(settings)
     # The note lets `image-processor token` find this service from the current directory, whatever its port.
     with noted_as_started_here(settings.data_dir):
-        async with embedded_service(settings, stop, address_of(settings), listener):
+        async with standalone_service(settings, stop, address_of(settings), listener):
             yield address_of(settings)
 
 

@@ -1,4 +1,4 @@
-"""The embedded mode's queue, status cache, notifier, render calls and selection store, all in this process.
+"""The one-process mode's queue, status cache, notifier, render calls and selection store, all in this process.
 
 Their content is lost with the process. The rows restore what is needed.
 """

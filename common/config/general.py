@@ -42,6 +42,11 @@ class GeneralSettings(BaseModel, title="General", defer_build=True):
         """Whether the database is in DATA_DIR, and the queue and the cache in memory."""
         return self.mode != "distributed"
 
+    @property
+    def is_standalone(self) -> bool:
+        """Whether this is the one-process mode for trying things out, which listens on loopback and has demo users."""
+        return self.mode == "embedded"
+
     @field_validator("tls_ca_file")
     @classmethod
     def _certificates(cls, value: Path | None) -> Path | None:

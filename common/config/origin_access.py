@@ -56,7 +56,7 @@ def own_prefixes(source: SourceFields, own: StorageSettings) -> list[str]:
 def own_folders(source: SourceFields, own: StorageSettings, data_dir: Path | None) -> list[Path]:
     """Returns the folders with this service's files.
 
-    `data_dir`: the embedded mode's, in which a source may have a folder.
+    `data_dir`: the data folder of `serve` or `standalone`, in which a source may have a folder.
     """
     if not source.folder:
         return []

@@ -180,7 +180,7 @@ class Settings(
     def _check_production(self) -> Self:
         if self.environment != "production" or _is_draft.get():
             return self
-        if self.mode == "embedded":
+        if self.is_standalone:
             raise WrongConfiguration("ENVIRONMENT", "`standalone` is for development; in production, run `serve`")
         for name in SECRETS:
             if self._uses_secret(name) and self._has_development_password(name):
@@ -215,7 +215,7 @@ class Settings(
         self._check_hosts(self.base_url)
         self._check_protections()
         for name, source in self.sources.items():
-            if has_only_own_files(source, self, self.embedded_dir):
+            if has_only_own_files(source, self, self.one_process_dir):
                 raise WrongConfiguration(
                     "SOURCES", f"{name}: origin: this service keeps its own files there; choose another place"
                 )
@@ -242,10 +242,10 @@ class Settings(
         if self.mode == "server":
             # `standalone` creates this file, the key with which it signs the demo users' tokens.
             return (self.data_dir / "issuer.pem").exists()
-        return self.mode == "embedded"
+        return self.is_standalone
 
     @property
-    def embedded_dir(self) -> Path | None:
+    def one_process_dir(self) -> Path | None:
         """The data folder of `serve` and `standalone`, or None for the full stack."""
         return self.data_dir if self.is_one_process else None
 
@@ -256,7 +256,7 @@ class Settings(
         `serve` has an issuer only if the operator has set one. `standalone` always issues tokens itself.
         """
         if self.api_keys_only:
-            return self.mode == "embedded"
+            return self.is_standalone
         if self.mode == "server":
             return bool(self.oidc_issuer) or "keycloak_url" in self.model_fields_set
         return True
@@ -296,7 +296,7 @@ class Settings(
         """Returns how many requests are allowed in how many seconds, or None for no limit."""
         if self.rate_limit == "off":
             return None
-        if self.mode == "embedded" and "rate_limit" not in self.model_fields_set:
+        if self.is_standalone and "rate_limit" not in self.model_fields_set:
             return None
         count, _, window = self.rate_limit.partition("/")
         return int(count), int(SECONDS[window])
@@ -362,7 +362,7 @@ def _inactive_settings(settings: Settings) -> Iterator[tuple[str, str]]:
 
 
 def _inactive_login_settings(settings: Settings) -> Iterator[tuple[str, str]]:
-    if settings.mode == "embedded":
+    if settings.is_standalone:
         yield "oidc_.*|jwks_.*|api_keys_only", "with `standalone`"
     elif settings.api_keys_only:
         yield "oidc_.*|keycloak_.*|jwks_.*", "with API_KEYS_ONLY"

@@ -33,7 +33,7 @@ _KNOWN_MASKS = {
 }
 _MASKS_AT = 54
 _WITH_ALPHA_MASK = 56
-_EMBEDDED_PROFILE = 0x4D424544
+_PROFILE_IN_FILE = 0x4D424544
 _INSTEAD = "an uncompressed BMP with 24 bits a pixel, or as PNG"
 
 
@@ -41,7 +41,7 @@ _INSTEAD = "an uncompressed BMP with 24 bits a pixel, or as PNG"
 class BmpHeader(Header):
     """What a BMP file says about its picture.
 
-    `profile`: where an embedded ICC profile is. `runs_at`: where the pixels begin if they are run-length coded.
+    `profile`: where the file's ICC profile is. `runs_at`: where the pixels begin if they are run-length coded.
     """
 
     profile: Extent | None
@@ -91,7 +91,7 @@ def read_bmp(data: FileBytes) -> BmpHeader:
 
 
 def _profile(data: FileBytes, header_bytes: int) -> Extent | None:
-    if header_bytes < _V5 or data.unpack("<I", _FILE_HEADER_BYTES + 56) != (_EMBEDDED_PROFILE,):
+    if header_bytes < _V5 or data.unpack("<I", _FILE_HEADER_BYTES + 56) != (_PROFILE_IN_FILE,):
         return None
     start, length = data.unpack("<II", _FILE_HEADER_BYTES + 112)
     return _FILE_HEADER_BYTES + start, _FILE_HEADER_BYTES + start + length

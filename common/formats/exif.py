@@ -48,7 +48,7 @@ def orientation_of(directory: Directory) -> int:
 def is_adobe_rgb(exif: bytes) -> bool:
     """Returns whether the colours are Adobe RGB.
 
-    Most cameras embed no profile. Instead, they call the colour space uncalibrated, and write the interoperability
+    Most cameras store no profile. Instead, they call the colour space uncalibrated, and write the interoperability
     index "R03".
     """
     with suppress(UnsupportedMedia):

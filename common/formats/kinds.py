@@ -320,7 +320,7 @@ _TRAITS = {
         is_cleaned=True,
         opt_in="svg",
         is_written=False,
-        bytes_per_pixel=4,  # a guess, as for an embedded picture: its size says little about a drawing
+        bytes_per_pixel=4,  # a guess, as for an inline picture: its size says little about a drawing
     ),
     Format.PDF: Traits(
         extensions=("pdf",),

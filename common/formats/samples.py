@@ -35,7 +35,7 @@ WEBM = b64decode(
     "t4r3gQHxggF48IED"
 )
 
-# It has no embedded picture, so it is developed.
+# It has no camera preview, so it is developed.
 DNG = zlib.decompress(
     b64decode(
         "eNrz9NRi6GJgYHCtSMwtyEllcE7MTS1KVDBkYBBQR8XT6iD0l8P//4PotjcQWv0WhHbzhMjPZ4TQukwQmuMHRN5LE8LvEEY1N0IaQosy/GNgYQBqhgBGCFsB"

@@ -77,5 +77,5 @@ class DispatchStore(Protocol):
     async def make_all_due(self) -> int:
         """Makes every unfinished job due now, except those that wait with a message, and returns how many.
 
-        For the embedded mode, whose leases end with its process.
+        For the one-process mode, whose leases end with its process.
         """

@@ -59,21 +59,23 @@ async def open_ports(
 
     Waits for no connection, so this works while services are unavailable.
 
-    `issuer`: the embedded mode's token issuer, if it is open already. `shares_keys`: the issuer's keys are stored in
+    `issuer`: the standalone mode's token issuer, if it is open already. `shares_keys`: the issuer's keys are stored in
     the database, and read from there if the issuer is unavailable. That is for gateways: `doctor` must notice the
     outage.
     `for_worker`: leaves out what only requests need, which is the issuer, the rate limit and imports.
     """
     async with AsyncExitStack() as stack:
-        if settings.mode == "embedded":
-            yield _embedded(settings, issuer or open_dev_issuer(settings), stack)
+        if settings.is_standalone:
+            yield _one_process(settings, issuer or open_dev_issuer(settings), stack)
         elif settings.mode == "server":
-            yield _embedded(settings, None, stack, shares_keys)
+            yield _one_process(settings, None, stack, shares_keys)
         else:
             yield _distributed(settings, stack, shares_keys, for_worker)
 
 
-def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
+def _one_process(
+    settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False
+) -> Ports:
     from common.adapters.copied_folder import is_copy
     from common.adapters.disk_reserve import ReservingBlobStore
     from common.adapters.memory import (

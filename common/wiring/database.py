@@ -75,7 +75,7 @@ def configured_stores(settings: Settings, database: Database) -> Stores:
 
 
 def database_url(settings: Settings) -> str:
-    """Returns a URL for the SQL adapter: `sqlite:///PATH` in the embedded mode, else `postgresql://…`."""
+    """Returns a URL for the SQL adapter: `sqlite:///PATH` in the one-process mode, else `postgresql://…`."""
     if settings.is_one_process:
         return f"sqlite:///{(settings.data_dir / 'images.db').absolute()}"
     return settings.postgres_url.get_secret_value()

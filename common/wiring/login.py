@@ -52,7 +52,7 @@ async def discover_issuer(settings: Settings) -> Endpoints:
 
 
 def open_dev_issuer(settings: Settings) -> DevIssuer:
-    """Opens the embedded mode's token issuer, which uses Keycloak's URLs."""
+    """Opens the standalone mode's token issuer, which uses Keycloak's URLs."""
     from common.adapters.dev_issuer import DevIssuer
 
     return DevIssuer(

@@ -55,7 +55,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
     if source.folder:
         from common.adapters.origins.folder import FolderOrigin
 
-        folders = own_folders(source, settings, settings.embedded_dir) + private_folders(
+        folders = own_folders(source, settings, settings.one_process_dir) + private_folders(
             source, settings.sources.values()
         )
         origin = FolderOrigin(source.folder, limit, folders, source.dot_folders)

@@ -21,7 +21,7 @@ _TIMESTAMP = re.compile(r"[0-9]{1,13}(?:\.[0-9]{0,20})?")
 # A larger timestamp is in milliseconds, as JavaScript counts them.
 _MAX_TIMESTAMP_SECONDS = 1e11
 _SHA256_DIGITS = 64
-_EMBEDDED_FIELD = re.compile(r"&\w+=")
+_FIELD_IN_VALUE = re.compile(r"&\w+=")
 
 
 def check_signature(cloud: Cloud, fields: Fields, signed_names: Collection[str]) -> None:
@@ -84,7 +84,7 @@ def _texts_to_sign(fields: Fields, signed_names: Collection[str]) -> list[str]:
     # Older SDKs don't escape ampersands, which makes their text ambiguous: the two fields `context=a=b` and
     # `folder=users/7` give the same text as one `context` of "a=b&folder=users/7". A sender could drop the signed
     # folder that way, so the unescaped text is accepted only if no value contains something like `&folder=`.
-    if not any(_EMBEDDED_FIELD.search(pair) for pair in pairs):
+    if not any(_FIELD_IN_VALUE.search(pair) for pair in pairs):
         texts.append("&".join(pairs))
     return texts
 

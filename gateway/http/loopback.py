@@ -1,4 +1,4 @@
-"""Makes the embedded mode serve only programs and pages on this machine.
+"""Makes the standalone mode serve only programs and pages on this machine.
 
 Everybody knows its users' passwords. It listens on loopback, but a web site could point its own host name at 127.0.0.1
 (DNS rebinding), and its page in a browser on this machine could then read every picture. The browser still sends that

@@ -38,7 +38,7 @@ _PLUGINS = b"""plugins: [({ fn: { resolveSubtree } }) => ({ fn: {
         if (operation["x-docs-tag"]) operation.tags.push(operation["x-docs-tag"])
     return update(spec)
 } } } } })],"""
-# The embedded mode's issuer is at the page's own address. Under another name, the browser would refuse its responses.
+# The standalone mode's issuer is at the page's own address. Under another name, the browser would refuse its responses.
 _OWN_ISSUER = b"""requestInterceptor(request) {
     const { pathname } = new URL(request.url, location)
     if (pathname.startsWith("/realms/")) request.url = location.origin + pathname
@@ -109,7 +109,7 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
             swagger_ui_parameters={"defaultModelsExpandDepth": 0},  # the list of schemas is resolved when it is opened
         )
         # FastAPI takes only options that are JSON.
-        options = _PLUGINS + _OWN_ISSUER if settings.mode == "embedded" else _PLUGINS
+        options = _PLUGINS + _OWN_ISSUER if settings.is_standalone else _PLUGINS
         body = bytes(page.body).replace(b"presets:", options + b"presets:")
         if root:
             body = body.replace(

@@ -1,4 +1,4 @@
-"""The embedded mode's token issuer at Keycloak's addresses: discovery, keys, tokens, and a login page for /docs.
+"""The standalone mode's token issuer at Keycloak's addresses: discovery, keys, tokens, and a login page for /docs.
 
 It responds like Keycloak to the grants password, client_credentials, refresh_token, and authorization_code with PKCE.
 """

@@ -73,13 +73,12 @@ async def endpoints_of(request: Request, settings: Settings) -> Endpoints:
 def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
     """Anybody can read this.
 
-    The embedded mode's issuer is at the page's own address, by whichever name the browser knows it.
+    The standalone mode's issuer is at the page's own address, by whichever name the browser knows it.
     """
-    is_embedded = settings.mode == "embedded"
     known: dict[str, Any] = {
-        "embedded": is_embedded,
+        "is_standalone": settings.is_standalone,
         "is_one_process": settings.is_one_process,
-        "issuer": urlsplit(settings.issuer).path if is_embedded else settings.issuer,
+        "issuer": urlsplit(settings.issuer).path if settings.is_standalone else settings.issuer,
         "client_id": settings.login_client_id,
         "public_url": settings.base_url,
         "max_upload_bytes": settings.max_upload_bytes,

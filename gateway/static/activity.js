@@ -44,7 +44,7 @@ export function watchActivity() {
 function showRefusal() {
   part("#trail").hidden = true
   part("#activity .invitation").hidden = false
-  Object.assign(part("#activity .invitation button"), { hidden: !settings.embedded, onclick: () => become("admin-user") })
+  Object.assign(part("#activity .invitation button"), { hidden: !settings.is_standalone, onclick: () => become("admin-user") })
 }
 
 /** Returns the fields that aren't empty, with the image's id in place of a link. */

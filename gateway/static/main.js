@@ -55,7 +55,7 @@ function showUser() {
   const { name, isAdmin, isReader } = viewer
   document.body.classList.toggle("reader", isReader)
   document.body.classList.toggle("admin", isAdmin)
-  if (settings.embedded) {
+  if (settings.is_standalone) {
     const names = DEMO_USERS.map((each) => make("option", { selected: each === name }, each))
     find("user").append(make("select", { "aria-label": "Demo user", autocomplete: "off", onchange: ({ target }) => become(target.value) }, ...names))
   } else {

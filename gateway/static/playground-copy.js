@@ -86,9 +86,9 @@ const literal = JSON.stringify
 const address = () => literal(new URL(".", location.href).href.replace(/\/$/, ""))
 
 /** @param {Preview} preview */
-const python = ({ image, processing }) => `from image_processor_client import ${settings.embedded ? "Client, Password" : "Client"}
+const python = ({ image, processing }) => `from image_processor_client import ${settings.is_standalone ? "Client, Password" : "Client"}
 
-${settings.embedded ? `login = Password(${literal(user().name)}, "password")` : "login = None  # the API key in IMAGE_PROCESSOR_KEY"}
+${settings.is_standalone ? `login = Password(${literal(user().name)}, "password")` : "login = None  # the API key in IMAGE_PROCESSOR_KEY"}
 with Client(${address()}, login) as service:
     print(service.link(${literal(image.id)}, ${literal(processing)}))
 `
@@ -96,7 +96,7 @@ with Client(${address()}, login) as service:
 /** @param {Preview} preview */
 const javascript = ({ image, processing }) => `import { Client } from "image-processor-client"
 
-const login = ${settings.embedded ? `{ username: ${literal(user().name)}, password: "password" }` : "process.env.IMAGE_PROCESSOR_KEY"}
+const login = ${settings.is_standalone ? `{ username: ${literal(user().name)}, password: "password" }` : "process.env.IMAGE_PROCESSOR_KEY"}
 const service = new Client(${address()}, login)
 console.log(await service.link(${literal(image.id)}, ${literal(processing)}))
 `

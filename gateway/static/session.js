@@ -1,5 +1,5 @@
 // Who is logged in, by an API key or a token. Tokens come from the issuer by code and PKCE (RFC 7636).
-// In the embedded mode, the demo user needs no login page.
+// In the standalone mode, the demo user needs no login page.
 // A request that needs a token waits in `token()` until somebody has logged in, so nothing is lost when a session ends.
 
 import { adminView } from "./address.js"
@@ -87,7 +87,7 @@ async function renew() {
     if (!refusal) return tokens.access
   }
   const grants = tokens?.refresh ? [{ grant_type: "refresh_token", refresh_token: tokens.refresh }] : []
-  if (settings.embedded) {
+  if (settings.is_standalone) {
     grants.push({ grant_type: "password", username: sessionStorage.getItem("user") ?? DEMO_USERS[0], password: "password" })
   }
   for (const grant of grants) {
@@ -232,7 +232,7 @@ function leaveIssuer() {
   location.assign(location.pathname)
 }
 
-// In the embedded mode only.
+// In the standalone mode only.
 export function become(name) {
   sessionStorage.clear()
   sessionStorage.setItem("user", name)

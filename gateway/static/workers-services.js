@@ -21,7 +21,7 @@ const SERVICES = {
 
 /** @param {string} name */
 function isInstalled(name) {
-  if (name === "identity_provider") return hasIssuer && !settings.embedded
+  if (name === "identity_provider") return hasIssuer && !settings.is_standalone
   // One process has its queue and its cache in memory.
   return !(settings.is_one_process && ["queue", "cache"].includes(name))
 }

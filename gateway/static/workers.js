@@ -68,7 +68,7 @@ export async function watchWorkers() {
 function showRefusal() {
   part("#overview").hidden = true
   part("#admins-only").hidden = false
-  part(settings.embedded ? "#become-admin" : "#admin-key").hidden = false
+  part(settings.is_standalone ? "#become-admin" : "#admin-key").hidden = false
   part("#become-admin").onclick = () => become("admin-user")
 }
 

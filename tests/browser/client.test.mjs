@@ -1,4 +1,4 @@
-// The JavaScript client in Node.js, against the embedded mode. test_js_client.py installs and runs it.
+// The JavaScript client in Node.js, against the standalone mode. test_js_client.py installs and runs it.
 
 import assert from "node:assert/strict"
 import { createHash } from "node:crypto"

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, ViewportSize, expect, sync_playwright
 
-from tests.browser.services import embedded, emptied
+from tests.browser.services import emptied, standalone
 from tests.support.running.stack import Stack
 from tests.support.servers.programs import missing
 
@@ -78,13 +78,13 @@ def started_browser() -> Iterator[Browser]:
 
 @pytest.fixture(scope="session")
 def plain_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    with embedded(tmp_path_factory.mktemp("page")) as stack:
+    with standalone(tmp_path_factory.mktemp("page")) as stack:
         yield stack
 
 
 @pytest.fixture
 def stack(plain_server: Stack) -> Stack:
-    """The embedded mode, without any image."""
+    """The standalone mode, without any image."""
     return emptied(plain_server)
 
 
@@ -101,7 +101,7 @@ def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def server_with_sources(origin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     supplier = {"owner": "user", "public": True, "origin": str(origin)}
     sources = {"shop": {"owner": "user", "public": True}, "signed": {"owner": "user"}, "supplier": supplier}
-    with embedded(tmp_path_factory.mktemp("sourced"), SOURCES=json.dumps(sources)) as stack:
+    with standalone(tmp_path_factory.mktemp("sourced"), SOURCES=json.dumps(sources)) as stack:
         yield stack
 
 

@@ -9,7 +9,7 @@ from tests.support.running.forked import ForkedStack
 
 
 @contextmanager
-def embedded(folder, **settings):
+def standalone(folder, **settings):
     with closing(ForkedStack(folder, settings, None)) as stack:
         stack.start()
         yield stack

@@ -15,7 +15,7 @@ from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CUT_OFF, LARGE, PHOTO, file, visit
 from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
 from tests.browser.interception import intercept
-from tests.browser.services import embedded, emptied
+from tests.browser.services import emptied, standalone
 from tests.support.files import pictures
 from tests.support.polling import wait_until
 from tests.support.running.stack import PROGRAM
@@ -40,7 +40,7 @@ def strict_server(tmp_path_factory):
     (folder / "origin/fetched.jpg").write_bytes(PHOTO)
     sources = {"shop": {"owner": "user", "public": True, "origin": str(folder / "origin")}}
     presets = {"thumb": "resize:50x50:fill", "web": "Resize:300:down | format:WEBP"}
-    with embedded(folder, SOURCES=json.dumps(sources), PRESETS=json.dumps(presets), PRESETS_ONLY="true") as stack:
+    with standalone(folder, SOURCES=json.dumps(sources), PRESETS=json.dumps(presets), PRESETS_ONLY="true") as stack:
         yield stack
 
 

@@ -13,7 +13,7 @@ from playwright.sync_api import Page, Route, expect
 from tests.browser.actions import PHOTO, UPLOADS, expect_done, file, refuse_once, row, send, visit
 from tests.browser.interception import intercept
 from tests.browser.library_view import stored
-from tests.browser.services import embedded
+from tests.browser.services import standalone
 from tests.support.polling import wait_until
 from tests.support.running.stack import Stack
 
@@ -23,7 +23,7 @@ ASK_MILLISECONDS = 3000
 
 @pytest.fixture
 def own_stack(tmp_path: Path) -> Iterator[Stack]:
-    with embedded(tmp_path) as stack:
+    with standalone(tmp_path) as stack:
         yield stack
 
 

@@ -1,6 +1,6 @@
 """What both issuers' tokens and their verifier promise.
 
-The tokens are the embedded mode's, and a real Keycloak's from a real password grant.
+The tokens are the standalone mode's, and a real Keycloak's from a real password grant.
 """
 
 import json
@@ -28,7 +28,7 @@ class Issuer:
 
 
 @pytest.fixture
-def embedded(tmp_path: Path) -> Issuer:
+def standalone(tmp_path: Path) -> Issuer:
     issuer = DevIssuer("http://localhost:3000", "ImageProcessor", "api-gateway-client", tmp_path / "issuer.pem")
 
     async def tokens_of(name: str) -> dict[str, str]:
@@ -57,7 +57,7 @@ async def keycloak(settings: Settings, keycloak_url: str) -> AsyncIterator[Issue
     await keys.close()
 
 
-@pytest.fixture(params=["embedded", "keycloak"])
+@pytest.fixture(params=["standalone", "keycloak"])
 def issuer(request: pytest.FixtureRequest) -> Issuer:
     found: Issuer = request.getfixturevalue(request.param)
     return found

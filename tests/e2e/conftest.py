@@ -125,7 +125,7 @@ def _running(stack: Stack, workers: int) -> Iterator[Stack]:
 
 
 @pytest.fixture(scope="session")
-def embedded_stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
+def standalone_stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     with _running(_SessionStack(tmp_path_factory.mktemp("stack-embedded"), {}, None), workers=2) as stack:
         yield stack
 
@@ -165,7 +165,7 @@ def stack(request: pytest.FixtureRequest) -> Stack:
 
     All go on until the session ends, because a start takes seconds.
 
-    `standalone` differs from `serve` in its login, so only the tests about that ask for "embedded".
+    `standalone` differs from `serve` in its login, so only the tests about that ask for it.
     """
     running: Stack = request.getfixturevalue(f"{request.param}_stack")
     return running
@@ -192,7 +192,7 @@ def own_stack(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path
 @contextmanager
 def stack_of_its_own(mode: str, settings: Settings, folder: Path) -> Iterator[Stack]:
     with ExitStack() as services:
-        if mode == "embedded":
+        if mode == "standalone":
             stack = ForkedStack(folder, {}, None)
         elif mode == "serve":
             stack = ForkedServer(folder, {})

@@ -36,7 +36,7 @@ async def outage():
 
 
 @pytest.fixture
-def run(command, embedded_stack, tmp_path, monkeypatch):
+def run(command, standalone_stack, tmp_path, monkeypatch):
     """Runs the command, while each upload waits in vain so many times.
 
     Returns how it ended, and the number of its images.
@@ -65,9 +65,9 @@ def run(command, embedded_stack, tmp_path, monkeypatch):
         (tmp_path / "photos").mkdir()
         for number in range(files):
             (tmp_path / f"photos/{tag}{number}.jpg").write_bytes(photo_jpeg(64, 48, seed=number))
-        ended = run_command(command, "--url", embedded_stack.url, "--tag", tag, "photos", cwd=tmp_path)
+        ended = run_command(command, "--url", standalone_stack.url, "--tag", tag, "photos", cwd=tmp_path)
         return ended, len(
-            embedded_stack.http.get(f"/api/v1/images?tag={tag}", headers=embedded_stack.as_user()).json()["items"]
+            standalone_stack.http.get(f"/api/v1/images?tag={tag}", headers=standalone_stack.as_user()).json()["items"]
         )
 
     monkeypatch.setattr(AsyncNetwork, "sleep", sleep)

@@ -114,7 +114,7 @@ def test_a_copy_gets_them_with_its_first_picture_and_its_path_shows_none(tmp_pat
 def forget_facts(stack):
     """Leaves the rows as an earlier release has written them."""
     statement = "UPDATE images SET embedded = NULL, taken_at = NULL"
-    if stack.embedded:
+    if stack.is_one_process:
         with closing(sqlite3.connect(stack.folder / "data/images.db", isolation_level=None)) as database:
             database.execute(statement)
         return
@@ -139,10 +139,10 @@ def test_the_command_reads_stored_images_and_names_a_lost_file(own_stack):
     assert found(stack, user, q="photo-") == []
 
     def read_embedded():
-        data = ["--data", str(stack.folder / "data")] if stack.embedded else []
+        data = ["--data", str(stack.folder / "data")] if stack.is_one_process else []
         return run_command("read-embedded", *data, environment=stack.environment, cwd=stack.folder)
 
-    if stack.embedded:
+    if stack.is_one_process:
         original = stack.folder / "data/blobs/raw-images" / ids[2]
         original.rename(stack.folder / "aside")
         failed = read_embedded()

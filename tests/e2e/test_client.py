@@ -185,7 +185,7 @@ async def test_a_ticket_refuses_small_pictures_and_can_be_deleted(client):
     assert (too_small.status_code, too_late.status_code) == (422, 410)
 
 
-@pytest.mark.parametrize(("stack", "client"), [("embedded", Client), ("embedded", AsyncClient)], indirect=True)
+@pytest.mark.parametrize(("stack", "client"), [("standalone", Client), ("standalone", AsyncClient)], indirect=True)
 async def test_the_life_of_a_webhook(client, stack):
     # The service itself is the receiver, and responds with 404.
     url = f"{stack.url.replace('127.0.0.1', 'localhost')}/hook"
@@ -211,13 +211,15 @@ async def test_the_life_of_a_webhook(client, stack):
     assert hook not in [each["id"] for each in await client.first(20, "webhooks")]
 
 
-def test_a_srcset_need_not_enlarge(embedded_stack):
-    image = embedded_stack.upload(embedded_stack.as_user(), photo_jpeg(64, 48)).json()
-    signer = LinkSigner(embedded_stack.url, "646576656c6f706d656e74206b657921")
+def test_a_srcset_need_not_enlarge(standalone_stack):
+    image = standalone_stack.upload(standalone_stack.as_user(), photo_jpeg(64, 48)).json()
+    signer = LinkSigner(standalone_stack.url, "646576656c6f706d656e74206b657921")
 
     def offered(*args, **options):
         candidates = map(str.split, signer.srcset(*args, "format:png", **options).split(", "))
-        return [(Image.open(io.BytesIO(embedded_stack.http.get(link).content)).size, said) for link, said in candidates]
+        return [
+            (Image.open(io.BytesIO(standalone_stack.http.get(link).content)).size, said) for link, said in candidates
+        ]
 
     assert offered(image, [200, 32, 100]) == [((32, 24), "32w"), ((64, 48), "64w")]
     assert offered(image, [100], ratio=1) == [((48, 48), "48w")]
@@ -227,20 +229,20 @@ def test_a_srcset_need_not_enlarge(embedded_stack):
     assert signer.link(image, "flip") == signer.link(image["id"], "flip")
 
 
-def test_the_service_accepts_links_that_the_client_signs(embedded_stack):
-    image_id = embedded_stack.upload(embedded_stack.as_user(), photo_jpeg(64, 48)).json()["id"]
-    signer = LinkSigner(embedded_stack.url, "646576656c6f706d656e74206b657921")
+def test_the_service_accepts_links_that_the_client_signs(standalone_stack):
+    image_id = standalone_stack.upload(standalone_stack.as_user(), photo_jpeg(64, 48)).json()["id"]
+    signer = LinkSigner(standalone_stack.url, "646576656c6f706d656e74206b657921")
 
     def width(link):
-        with Image.open(io.BytesIO(embedded_stack.http.get(link).raise_for_status().content)) as shown:
+        with Image.open(io.BytesIO(standalone_stack.http.get(link).raise_for_status().content)) as shown:
             return shown.width
 
     assert width(signer.link(image_id, "resize:20×20 | background:#ffffff", expires_in=600)) == 20
     candidates = map(str.split, signer.srcset(image_id, [8, 16]).split(", "))
     assert [(width(link), said) for link, said in candidates] == [(8, "8w"), (16, "16w")]
-    assert embedded_stack.http.get(signer.link(image_id, "resize:8", expires_in=-60)).status_code == 410
+    assert standalone_stack.http.get(signer.link(image_id, "resize:8", expires_in=-60)).status_code == 410
     with pytest.raises(ValueError, match="LINK_KEYS"):
-        LinkSigner(embedded_stack.url, "secret")
+        LinkSigner(standalone_stack.url, "secret")
 
 
 @on_each_stack
@@ -278,9 +280,9 @@ async def test_an_upload_whose_response_is_lost_makes_one_image(stack: Stack, ki
         await client.close()
 
 
-def test_the_guide_for_private_pictures_works(embedded_stack, tmp_path, monkeypatch, capsys):
+def test_the_guide_for_private_pictures_works(standalone_stack, tmp_path, monkeypatch, capsys):
     [example] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/private.md").read_text(), re.DOTALL)
-    (script := tmp_path / "example.py").write_text(example.replace("http://localhost:3000", embedded_stack.url))
+    (script := tmp_path / "example.py").write_text(example.replace("http://localhost:3000", standalone_stack.url))
     monkeypatch.chdir(ROOT)
 
     names = runpy.run_path(str(script))
@@ -288,13 +290,13 @@ def test_the_guide_for_private_pictures_works(embedded_stack, tmp_path, monkeypa
     with names["service"], pytest.raises(PermissionError):
         names["picture_url"]("bob", names["upload"]["id"])
     link = capsys.readouterr().out.splitlines()[-1]
-    response = embedded_stack.http.get(link)
+    response = standalone_stack.http.get(link)
     assert (response.status_code, response.headers["Cache-Control"].partition(",")[0]) == (200, "private")
     assert int(re.search(r"/expires:(\d+):private$", link)[1]) % 600 == 0
     assert "/i/" not in str(names["upload"])
 
 
-@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
+@pytest.mark.parametrize("stack", ["standalone"], indirect=True)
 def test_the_examples_of_its_page_work(stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each one runs as a script, with names of its own."""
     monkeypatch.chdir(tmp_path)

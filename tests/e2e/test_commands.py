@@ -127,23 +127,23 @@ def test_libraries_that_render_wrongly_end_it_with_a_line_that_says_so(tmp_path:
     assert "Traceback" not in ended.stderr
 
 
-def test_two_services_on_one_folder_or_one_port_are_refused(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_two_services_on_one_folder_or_one_port_are_refused(standalone_stack: Stack, tmp_path: Path) -> None:
     same_folder = run_command(
-        "standalone", "--port", str(free_port()), "--data", str(embedded_stack.folder / "data"), cwd=tmp_path
+        "standalone", "--port", str(free_port()), "--data", str(standalone_stack.folder / "data"), cwd=tmp_path
     )
     same_port = run_command(
-        "standalone", "--port", str(embedded_stack.port), "--data", str(tmp_path / "other"), cwd=tmp_path
+        "standalone", "--port", str(standalone_stack.port), "--data", str(tmp_path / "other"), cwd=tmp_path
     )
 
     assert (same_folder.returncode, same_port.returncode) == (2, 2)
-    assert f"is in use by the service at {embedded_stack.url}. Use that one" in same_folder.stderr
-    assert f"cannot listen on 127.0.0.1:{embedded_stack.port}" in same_port.stderr
+    assert f"is in use by the service at {standalone_stack.url}. Use that one" in same_folder.stderr
+    assert f"cannot listen on 127.0.0.1:{standalone_stack.port}" in same_port.stderr
 
 
 @pytest.mark.parametrize("has_same_folder", [False, True])
-def test_once_works_beside_a_service_on_its_port(embedded_stack, tmp_path, has_same_folder):
+def test_once_works_beside_a_service_on_its_port(standalone_stack, tmp_path, has_same_folder):
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
-    data = embedded_stack.folder / "data" if has_same_folder else tmp_path / "data"
+    data = standalone_stack.folder / "data" if has_same_folder else tmp_path / "data"
 
     ended = run_command(
         "standalone",
@@ -152,20 +152,20 @@ def test_once_works_beside_a_service_on_its_port(embedded_stack, tmp_path, has_s
         str(data),
         "cat.jpg",
         cwd=tmp_path,
-        environment={"GATEWAY_PORT": str(embedded_stack.port)},
+        environment={"GATEWAY_PORT": str(standalone_stack.port)},
     )
 
     assert ended.returncode == 0, ended.stderr
     assert (tmp_path / "processed/cat.jpg").exists()
 
 
-def test_token_and_push_work_on_an_embedded_service(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_token_and_push_work_on_a_standalone_service(standalone_stack: Stack, tmp_path: Path) -> None:
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(640, 480))
 
-    token = run_command("token", "--url", embedded_stack.url, cwd=tmp_path)
-    pushed = run_command("push", "--url", embedded_stack.url, "cat.jpg", cwd=tmp_path)
+    token = run_command("token", "--url", standalone_stack.url, cwd=tmp_path)
+    pushed = run_command("push", "--url", standalone_stack.url, "cat.jpg", cwd=tmp_path)
     nobody = run_command("push", "--url", f"http://localhost:{free_port()}", "cat.jpg", cwd=tmp_path)
-    not_ours = run_command("push", "--url", f"{embedded_stack.url}/docs", "cat.jpg", cwd=tmp_path)
+    not_ours = run_command("push", "--url", f"{standalone_stack.url}/docs", "cat.jpg", cwd=tmp_path)
 
     assert token.stdout.count(".") == 2
     assert pushed.returncode == 0, pushed.stderr
@@ -175,23 +175,23 @@ def test_token_and_push_work_on_an_embedded_service(embedded_stack: Stack, tmp_p
     assert not_ours.stderr.endswith("is not an image processor. Check the address and its port.\n")
 
 
-def test_the_manuals_upload_comes_back_gray_and_800_pixels_wide(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_the_manuals_upload_comes_back_gray_and_800_pixels_wide(standalone_stack: Stack, tmp_path: Path) -> None:
     replacements = {
         "docker compose run --rm -T secrets show administrator_password": "echo password",
         "username=administrator": "username=user",
-        "http://localhost:8080/": f"{embedded_stack.url}/",
-        "http://localhost:3000/": f"{embedded_stack.url}/",
+        "http://localhost:8080/": f"{standalone_stack.url}/",
+        "http://localhost:3000/": f"{standalone_stack.url}/",
     }
 
     assert paste_upload(tmp_path, replacements, {}) == ("L", 800)
 
 
-def test_the_readmes_upload_gets_the_response_that_it_shows(embedded_stack: Stack) -> None:
+def test_the_readmes_upload_gets_the_response_that_it_shows(standalone_stack: Stack) -> None:
     readme = (ROOT / "README.md").read_text()
     [(commands, shown)] = re.findall(r"```sh\n(TOKEN=.*?)```.*?```json\n(.*?)```", readme, re.DOTALL)
     commands = commands.replace(".venv/bin/image-processor token", f"{PROGRAM} token --url http://localhost:3000")
 
-    pasted = run("bash", "-euc", commands.replace("http://localhost:3000", embedded_stack.url), cwd=ROOT)
+    pasted = run("bash", "-euc", commands.replace("http://localhost:3000", standalone_stack.url), cwd=ROOT)
 
     image = json.loads(pasted.stdout)
     expected = json.loads(shown)
@@ -200,7 +200,7 @@ def test_the_readmes_upload_gets_the_response_that_it_shows(embedded_stack: Stac
     assert image["result"].items() >= expected["result"].items()
 
 
-def test_push_replaces_no_picture(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_push_replaces_no_picture(standalone_stack: Stack, tmp_path: Path) -> None:
     original = photo_jpeg(64, 48)
     another = photo_jpeg(48, 64)
     (tmp_path / "a").mkdir()
@@ -211,7 +211,7 @@ def test_push_replaces_no_picture(embedded_stack: Stack, tmp_path: Path) -> None
         *(
             "push",
             "--url",
-            embedded_stack.url,
+            standalone_stack.url,
             "--out",
             ".",
             "--processing",
@@ -230,17 +230,17 @@ def test_push_replaces_no_picture(embedded_stack: Stack, tmp_path: Path) -> None
             assert result.size == (20, 20)
 
 
-def test_push_says_what_is_wrong_with_a_processing(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_push_says_what_is_wrong_with_a_processing(standalone_stack: Stack, tmp_path: Path) -> None:
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
 
-    refused = run_command("push", "--url", embedded_stack.url, "--processing", "melt", "cat.jpg", cwd=tmp_path)
+    refused = run_command("push", "--url", standalone_stack.url, "--processing", "melt", "cat.jpg", cwd=tmp_path)
 
     assert refused.returncode == 2
     assert refused.stderr.startswith("image-processor: melt: ")
 
 
-def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(
-    embedded_stack: Stack, tmp_path: Path
+def test_the_standalone_mode_listens_on_loopback_only_and_refuses_production(
+    standalone_stack: Stack, tmp_path: Path
 ) -> None:
     refused = run_command(
         "standalone", "--port", str(free_port()), cwd=tmp_path, environment={"ENVIRONMENT": "production"}
@@ -248,8 +248,8 @@ def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(
 
     assert refused.returncode == 2
     assert refused.stderr.startswith("image-processor: ENVIRONMENT: ")
-    listening = run("ss", "-Hltn", f"sport = :{embedded_stack.port}", cwd=tmp_path).stdout
-    assert listening.split()[3] == f"127.0.0.1:{embedded_stack.port}"
+    listening = run("ss", "-Hltn", f"sport = :{standalone_stack.port}", cwd=tmp_path).stdout
+    assert listening.split()[3] == f"127.0.0.1:{standalone_stack.port}"
 
 
 def test_it_serves_although_its_picture_has_no_room_and_the_lines_that_it_prints_work(tmp_path: Path) -> None:
@@ -302,9 +302,9 @@ def test_migrating_an_unreachable_database_says_why(tmp_path: Path) -> None:
     assert ended.stderr.count("\n") == 1
 
 
-def test_sign_uses_the_port_of_the_running_service(embedded_stack: Stack, tmp_path: Path) -> None:
-    data = str(embedded_stack.folder / "data")
+def test_sign_uses_the_port_of_the_running_service(standalone_stack: Stack, tmp_path: Path) -> None:
+    data = str(standalone_stack.folder / "data")
 
     ended = run_command("sign", "--data", data, "01936c2e-0000-7000-8000-000000000000", "resize:9", cwd=tmp_path)
 
-    assert httpx.URL(ended.stdout.strip()).port == httpx.URL(embedded_stack.url).port
+    assert httpx.URL(ended.stdout.strip()).port == httpx.URL(standalone_stack.url).port

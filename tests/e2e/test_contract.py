@@ -71,7 +71,7 @@ def test_images_deleted_while_they_wait_or_are_processed_leave_nothing(stack: St
     # then
     assert responses == [200] * 8
     assert [stack.http.get(f"/api/v1/images/{image_id}", headers=user).status_code for image_id in made] == [404] * 8
-    if stack.embedded:
+    if stack.is_one_process:
         blobs = stack.folder / "data" / "blobs"
 
         def left() -> list[str]:

@@ -83,7 +83,7 @@ def _frozen_render(stack: Stack) -> tuple[str, int]:
     return ids[-1], pid
 
 
-@pytest.mark.parametrize("shared_stack", ["serve", "services", *repeats("embedded")], indirect=True)
+@pytest.mark.parametrize("shared_stack", ["serve", "services", *repeats("standalone")], indirect=True)
 def test_sigterm_finishes_what_runs_and_the_next_start_finds_everything_as_it_was(own_stack: Stack) -> None:
     # given a busy service
     user = own_stack.as_user()

@@ -1,4 +1,4 @@
-"""New Django and Wagtail projects that follow docs/guides/django.md, on the embedded mode.
+"""New Django and Wagtail projects that follow docs/guides/django.md, on the standalone mode.
 
 django_tests.py and wagtail_tests.py have their tests.
 """

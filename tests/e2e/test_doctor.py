@@ -1,4 +1,4 @@
-"""`image-processor doctor` on the real services, on an embedded folder, and where something is wrong."""
+"""`image-processor doctor` on the real services, on a standalone folder, and where something is wrong."""
 
 import asyncio
 import json
@@ -165,8 +165,8 @@ def test_a_public_store_to_which_anybody_can_write(migrated_environment: dict[st
     assert "only GET and HEAD" in found["download URLs"]["advice"]
 
 
-@pytest.mark.parametrize("own_stack", ["embedded"], indirect=True)
-def test_an_embedded_service(own_stack: Stack) -> None:
+@pytest.mark.parametrize("own_stack", ["standalone"], indirect=True)
+def test_a_standalone_service(own_stack: Stack) -> None:
     data = str(own_stack.folder / "data")
 
     for status, found, said in (doctor({}, "--data", data), doctor({"DATA_DIR": data})):
@@ -175,7 +175,7 @@ def test_an_embedded_service(own_stack: Stack) -> None:
     assert f"Checking the standalone service at {own_stack.url}" in said
 
 
-def test_without_services_it_says_how_to_check_an_embedded_one(tmp_path: Path) -> None:
+def test_without_services_it_says_how_to_check_a_standalone_one(tmp_path: Path) -> None:
     nowhere = f"127.0.0.1:{free_port()}"
     environment = {"POSTGRES_URL": f"postgresql://a:b@{nowhere}/c", "DATA_DIR": str(tmp_path)}
 

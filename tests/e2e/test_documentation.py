@@ -15,7 +15,7 @@ from urllib.parse import parse_qs, urlencode, urljoin, urlsplit
 import httpx
 import pytest
 
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from common.wiring import open_dev_issuer
 from tests.support.files.pictures import photo_jpeg
 from tests.support.running.forked import ForkedStack
@@ -28,7 +28,7 @@ ROOT = Path(__file__).parents[2]
 CONFIGURATION = ROOT / "tests" / "support" / "schemathesis.toml"
 
 
-@pytest.mark.parametrize("stack", ["embedded", "services", "nginx"], indirect=True)
+@pytest.mark.parametrize("stack", ["standalone", "services", "nginx"], indirect=True)
 def test_authorize_logs_in_with_code_and_pkce(stack: Stack) -> None:
     """What Swagger UI does behind *Authorize*, a step after the other, as the browser would."""
     # given what /docs tells it
@@ -42,8 +42,8 @@ def test_authorize_logs_in_with_code_and_pkce(stack: Stack) -> None:
     flow = stack.http.get("/openapi.json").json()["components"]["securitySchemes"]["realm"]["flows"][
         "authorizationCode"
     ]
-    # The realm knows the gateway's usual address; the embedded issuer its own.
-    origin = stack.url if stack.embedded else "http://localhost:3000"
+    # The realm knows the gateway's usual address; the standalone issuer its own.
+    origin = stack.url if stack.is_one_process else "http://localhost:3000"
     verifier = base64.urlsafe_b64encode(os.urandom(32)).rstrip(b"=").decode()
     challenge = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=").decode()
     asked = {
@@ -79,7 +79,7 @@ def test_authorize_logs_in_with_code_and_pkce(stack: Stack) -> None:
         tokens = browser.post(flow["tokenUrl"], data=exchange, headers={"Origin": origin})
     assert tokens.status_code == 200, tokens.text
     # The page has another origin than Keycloak, so the browser shows it the response only with this.
-    assert stack.embedded or tokens.headers["Access-Control-Allow-Origin"] == origin
+    assert stack.is_one_process or tokens.headers["Access-Control-Allow-Origin"] == origin
     headers = {"Authorization": f"Bearer {tokens.json()['access_token']}"}
     assert stack.upload(headers, photo_jpeg(8, 8)).status_code == 202
 
@@ -99,7 +99,7 @@ def test_the_description_is_true(fresh_stack: Stack, tmp_path: Path, monkeypatch
     """
     # given a token that lasts as long as this test may take
     monkeypatch.setattr("common.adapters.dev_issuer.ACCESS_SECONDS", 600)
-    token = open_dev_issuer(embedded_settings(fresh_stack.port, fresh_stack.folder / "data")).issue("user")[
+    token = open_dev_issuer(standalone_settings(fresh_stack.port, fresh_stack.folder / "data")).issue("user")[
         "access_token"
     ]
     command = [

@@ -29,7 +29,9 @@ def on_ports(stack, call):
     }
 
     async def run():
-        async with open_ports(settings_for(stack.folder / "data") if stack.embedded else Settings(**own)) as ports:
+        async with open_ports(
+            settings_for(stack.folder / "data") if stack.is_one_process else Settings(**own)
+        ) as ports:
             return await call(ports)
 
     return asyncio.run(run())
@@ -48,7 +50,7 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
     gone = stack.final(hers, sent.json()["id"])
     assert gone["embedded"] == {"caption": caption}
     kept = stack.final(other, stack.upload(other, JPEG).json()["id"])
-    admin = ["--api-key", stack.token("admin-user")] if stack.embedded else ["--user", "admin-user"]
+    admin = ["--api-key", stack.token("admin-user")] if stack.is_one_process else ["--user", "admin-user"]
 
     def accounts(*words):
         return run_command("accounts", *words, "--url", stack.url, *admin, cwd=tmp_path)

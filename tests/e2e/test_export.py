@@ -68,9 +68,9 @@ class Library:
 
 
 @pytest.fixture
-def library(embedded_stack, tmp_path):
-    with Client(embedded_stack.url, embedded_stack.token) as client:
-        library = Library(client, embedded_stack.url, tmp_path)
+def library(standalone_stack, tmp_path):
+    with Client(standalone_stack.url, standalone_stack.token) as client:
+        library = Library(client, standalone_stack.url, tmp_path)
         yield library
         library.empty()
 
@@ -210,9 +210,9 @@ def move_first_name(library, stack, image_id, steps):
     ],
 )
 def test_an_image_whose_first_name_has_moved_keeps_its_key_and_all_its_areas(
-    library, embedded_stack, first, named, imported
+    library, standalone_stack, first, named, imported
 ):
-    move_first_name(library, embedded_stack, library.add("hidden", processing=first), named)
+    move_first_name(library, standalone_stack, library.add("hidden", processing=first), named)
     library.run("export")
     assert "Delete the image" not in library.run("import")
     library.empty()
@@ -277,14 +277,14 @@ def test_only_its_own_unedited_files_are_replaced(library, tmp_path):
     assert not (tmp_path / "a").exists()
 
 
-def test_an_unreadable_original_is_named_by_export_and_restored_by_import(library, embedded_stack, monkeypatch):
+def test_an_unreadable_original_is_named_by_export_and_restored_by_import(library, standalone_stack, monkeypatch):
     monkeypatch.setattr(
         "image_processor_client.retries._shortest_pause", Mock(side_effect=AssertionError("it waits to ask again"))
     )
     rotten = library.add("rotten")
     _ = library.add("whole")
     library.run("export")
-    (file := next(embedded_stack.folder.rglob(f"raw-images/{rotten}"))).unlink()
+    (file := next(standalone_stack.folder.rglob(f"raw-images/{rotten}"))).unlink()
     file.symlink_to(file)
     library.place = "second"
 

@@ -39,7 +39,7 @@ class Operator:
 
     def __init__(self, stack: Stack) -> None:
         self.stack = stack
-        self.where = ["--data", str(stack.folder / "data")] if stack.embedded else []
+        self.where = ["--data", str(stack.folder / "data")] if stack.is_one_process else []
 
     def run(self, *arguments: str, **environment: str) -> Ended:
         return run_command("failed", *arguments, *self.where, environment=self.stack.environment | environment)
@@ -197,7 +197,7 @@ def test_on_a_terminal_it_prints_a_table_and_asks(operator: Operator) -> None:
     operator.wait_until_failed_again(image)
 
 
-def test_an_embedded_service_has_its_failed_images_retried_while_it_runs(tmp_path: Path) -> None:
+def test_a_standalone_service_has_its_failed_images_retried_while_it_runs(tmp_path: Path) -> None:
     stack = ForkedStack(tmp_path, QUICK, None)
     try:
         stack.start()

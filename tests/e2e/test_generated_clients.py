@@ -50,21 +50,21 @@ const picture: Blob = (await client.GET("/api/v1/images/{id}/content", { params,
 
 
 @pytest.fixture
-def description(embedded_stack, tmp_path):
+def description(standalone_stack, tmp_path):
     """Saves it as openapi.json."""
-    response = embedded_stack.http.get("/openapi.json")
+    response = standalone_stack.http.get("/openapi.json")
     (tmp_path / "openapi.json").write_bytes(response.content)
     return response.json()
 
 
-def test_a_generated_python_client_uploads_waits_and_downloads(embedded_stack, description, tmp_path):
+def test_a_generated_python_client_uploads_waits_and_downloads(standalone_stack, description, tmp_path):
     # The generator's own environment also has what its clients need.
     tool = (UV, "tool", "run", "--system-certs", "--python", sys.executable, "--from", "openapi-python-client==0.29.1")
     options = ("--path", "openapi.json", "--meta", "none", "--output-path", "generated", "--fail-on-warning")
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(80, 60))
 
     run_in(tmp_path, *tool, "openapi-python-client", "generate", *options)
-    run_in(tmp_path, *tool, "python", "-c", PYTHON, URL=embedded_stack.url, TOKEN=embedded_stack.token())
+    run_in(tmp_path, *tool, "python", "-c", PYTHON, URL=standalone_stack.url, TOKEN=standalone_stack.token())
 
     assert len(list(tmp_path.glob("generated/api/*/[!_]*.py"))) == sum(map(len, description["paths"].values()))
     with Image.open(tmp_path / "result") as result:

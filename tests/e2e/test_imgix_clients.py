@@ -1,4 +1,4 @@
-"""URLs that imgix's own clients and unpic make, sent to the embedded service.
+"""URLs that imgix's own clients and unpic make, sent to the standalone service.
 
 The clients only compute them.
 """

@@ -56,8 +56,8 @@ class Collection:
 
 
 @pytest.fixture
-def collection(embedded_stack, tmp_path):
-    return Collection(embedded_stack, tmp_path)
+def collection(standalone_stack, tmp_path):
+    return Collection(standalone_stack, tmp_path)
 
 
 class OldShop(BaseHTTPRequestHandler):

@@ -81,7 +81,7 @@ def assert_silent(log: str, *secrets: str) -> None:
 
 
 @pytest.fixture
-def embedded(tmp_path: Path) -> Iterator[Stack]:
+def standalone(tmp_path: Path) -> Iterator[Stack]:
     stack = Stack(tmp_path, {}, None)
     stack.environment |= {"LOG_LEVEL": "debug"}
     try:
@@ -91,9 +91,9 @@ def embedded(tmp_path: Path) -> Iterator[Stack]:
         stack.close()
 
 
-def test_the_log_of_a_service_that_is_used_well_and_badly(embedded: Stack) -> None:
+def test_the_log_of_a_service_that_is_used_well_and_badly(standalone: Stack) -> None:
     # given
-    tokens = tokens_of(embedded)
+    tokens = tokens_of(standalone)
     good = {"Authorization": f"Bearer {tokens['access_token']}"}
     form = {
         "grant_type": "password",
@@ -104,15 +104,15 @@ def test_the_log_of_a_service_that_is_used_well_and_badly(embedded: Stack) -> No
 
     # when
     for name, content in telling_pictures().items():
-        response = embedded.upload(good, content, name)
+        response = standalone.upload(good, content, name)
         if response.status_code == 202:
-            embedded.final(good, response.json()["id"])
-    ask_in_every_way(embedded, tokens)
-    httpx.post(f"{embedded.issuer}/protocol/openid-connect/token", data=form, timeout=30)
-    embedded.stop()
+            standalone.final(good, response.json()["id"])
+    ask_in_every_way(standalone, tokens)
+    httpx.post(f"{standalone.issuer}/protocol/openid-connect/token", data=form, timeout=30)
+    standalone.stop()
 
     # then
-    assert_silent(embedded.log(), INSIDE, "a-mistyped-password")
+    assert_silent(standalone.log(), INSIDE, "a-mistyped-password")
 
 
 PASSWORDS = {

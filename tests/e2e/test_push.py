@@ -117,39 +117,39 @@ def test_only_what_is_new_or_changed_is_sent(stack: Stack, tmp_path: Path) -> No
     assert uploads(stack) == before + 5
 
 
-def test_a_damaged_file_is_sent_once_and_reported_each_time(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_a_damaged_file_is_sent_once_and_reported_each_time(standalone_stack: Stack, tmp_path: Path) -> None:
     # given
     write(tmp_path / "bad.jpg", photo_jpeg(640, 480)[:9000])
-    first = push(embedded_stack, tmp_path, "bad.jpg")
-    before = uploads(embedded_stack)
+    first = push(standalone_stack, tmp_path, "bad.jpg")
+    before = uploads(standalone_stack)
 
     # when
-    second = push(embedded_stack, tmp_path, "bad.jpg")
+    second = push(standalone_stack, tmp_path, "bad.jpg")
 
     # then
     assert (second.returncode, second.stderr) == (1, first.stderr)
-    assert uploads(embedded_stack) == before
+    assert uploads(standalone_stack) == before
 
     # unless the user insists
-    assert push(embedded_stack, tmp_path, "bad.jpg", "--again").returncode == 1
-    assert uploads(embedded_stack) == before + 1
+    assert push(standalone_stack, tmp_path, "bad.jpg", "--again").returncode == 1
+    assert uploads(standalone_stack) == before + 1
 
 
-def test_a_file_that_fails_is_stored_once_and_tried_again(embedded_stack, tmp_path):
+def test_a_file_that_fails_is_stored_once_and_tried_again(standalone_stack, tmp_path):
     # given a text that no font can draw
     write(tmp_path / "no-font.jpg", photo_jpeg(67, 43))
     options = ["no-font.jpg", "--processing", "text:\U0010fffd"]
-    user = embedded_stack.as_user()
+    user = standalone_stack.as_user()
 
     def stored():
-        return embedded_stack.http.get("/api/v1/images?name=no-font.jpg", headers=user).json()["items"]
+        return standalone_stack.http.get("/api/v1/images?name=no-font.jpg", headers=user).json()["items"]
 
-    first = push(embedded_stack, tmp_path, *options)
+    first = push(standalone_stack, tmp_path, *options)
     assert "missing-font" in first.stderr
     [before] = stored()
 
     # when
-    second = push(embedded_stack, tmp_path, *options)
+    second = push(standalone_stack, tmp_path, *options)
 
     # then
     assert (second.returncode, second.stderr) == (1, first.stderr)
@@ -158,10 +158,10 @@ def test_a_file_that_fails_is_stored_once_and_tried_again(embedded_stack, tmp_pa
     assert after["updated_at"] > before["updated_at"]
 
     # and a new image takes the place of one in the trash only if the user asks for it
-    embedded_stack.http.patch(after["links"]["self"], headers=user, json={"trashed": True}).raise_for_status()
-    assert "skipped" in push(embedded_stack, tmp_path, *options).stderr
+    standalone_stack.http.patch(after["links"]["self"], headers=user, json={"trashed": True}).raise_for_status()
+    assert "skipped" in push(standalone_stack, tmp_path, *options).stderr
     assert stored() == []
-    assert push(embedded_stack, tmp_path, *options, "--include-closed").stderr == first.stderr
+    assert push(standalone_stack, tmp_path, *options, "--include-closed").stderr == first.stderr
     [new] = stored()
     assert new["id"] != before["id"]
 
@@ -261,7 +261,7 @@ def test_two_that_need_a_service_of_their_own_run_one_after_the_other(
     assert files(tmp_path / "more") == ["1.jpg"]
 
 
-@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
+@pytest.mark.parametrize("stack", ["standalone"], indirect=True)
 def test_it_finds_the_service_that_uses_the_same_data(stack: Stack, tmp_path: Path) -> None:
     # Found by its name, because uploads of a push that another test has interrupted may still arrive.
     write(tmp_path / "same-data.jpg", photo_jpeg(64, 48))
@@ -299,42 +299,42 @@ def test_an_unreadable_file_is_named(stack: Stack, tmp_path: Path) -> None:
     assert len(files(tmp_path / "out")) == 1
 
 
-def test_a_file_that_push_did_not_write_is_never_replaced(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_a_file_that_push_did_not_write_is_never_replaced(standalone_stack: Stack, tmp_path: Path) -> None:
     write(tmp_path / "cat.jpg", photo_jpeg(64, 48))
     write(tmp_path / "out/cat.jpg", b"another cat")
 
-    push(embedded_stack, tmp_path, "cat.jpg")
+    push(standalone_stack, tmp_path, "cat.jpg")
 
     assert (tmp_path / "out/cat.jpg").read_bytes() == b"another cat"
     assert files(tmp_path / "out") == ["cat-2.jpg", "cat.jpg"]
 
 
-def test_another_path_to_the_same_folder_sends_nothing_again(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_another_path_to_the_same_folder_sends_nothing_again(standalone_stack: Stack, tmp_path: Path) -> None:
     write(tmp_path / "photos/cat.jpg", photo_jpeg(64, 48))
 
     for folder in ("photos", "out/../photos"):
-        assert push(embedded_stack, tmp_path, folder).returncode == 0
+        assert push(standalone_stack, tmp_path, folder).returncode == 0
 
     assert files(tmp_path / "out") == ["cat.jpg"]
 
 
-def test_json_has_ids_and_links_and_tags_reach_what_was_sent_before(embedded_stack, tmp_path):
+def test_json_has_ids_and_links_and_tags_reach_what_was_sent_before(standalone_stack, tmp_path):
     for name in ("cat.jpg", "@eaDir/cat.jpg", "#recycle/a.jpg", "$Recycle.Bin/a.jpg", "a/drafts/a.jpg", "scan.TIF"):
         write(tmp_path / "in" / name, photo_jpeg(64, 48))
     options = ["in", "--json", "--exclude", "drafts/", "--exclude", "*.tif", "--tag"]
 
-    first, second = (json.loads(push(embedded_stack, tmp_path, *options, tag).stdout.splitlines()[0]) for tag in "Ab")
+    first, second = (json.loads(push(standalone_stack, tmp_path, *options, tag).stdout.splitlines()[0]) for tag in "Ab")
 
     assert files(tmp_path / "out") == ["cat.jpg"]
     assert (second["status"], second["id"], second["links"]) == ("done-before", first["id"], first["links"])
-    assert embedded_stack.http.get(first["links"]["default"]).content == (tmp_path / "out/cat.jpg").read_bytes()
-    assert embedded_stack.final(embedded_stack.as_user(), first["id"])["tags"] == ["a", "b"]
+    assert standalone_stack.http.get(first["links"]["default"]).content == (tmp_path / "out/cat.jpg").read_bytes()
+    assert standalone_stack.final(standalone_stack.as_user(), first["id"])["tags"] == ["a", "b"]
 
 
 @pytest.mark.parametrize("change", ["renamed", "edited", "copied", "released notes"])
-def test_a_moved_folder_keeps_one_result_for_each_picture(embedded_stack, tmp_path, change):
+def test_a_moved_folder_keeps_one_result_for_each_picture(standalone_stack, tmp_path, change):
     write(tmp_path / "old/in/a.jpg", photo_jpeg(64, 48))
-    push(embedded_stack, tmp_path / "old", "in")
+    push(standalone_stack, tmp_path / "old", "in")
     (shutil.copytree if change == "copied" else shutil.move)(tmp_path / "old", tmp_path / "new")
     if change == "edited":
         write(tmp_path / "new/in/a.jpg", photo_jpeg(48, 64))
@@ -349,33 +349,33 @@ def test_a_moved_folder_keeps_one_result_for_each_picture(embedded_stack, tmp_pa
             row = str(tmp_path / "old/in/a.jpg"), f"{file.st_size}\n{file.st_mtime_ns}\n'a.jpg'\n"
             released.execute("INSERT INTO results VALUES ('a.jpg', ?, 'default', ?)", row)
 
-    ended = push(embedded_stack, tmp_path / "new", "in")
+    ended = push(standalone_stack, tmp_path / "new", "in")
 
     assert (ended.returncode, files(tmp_path / "new/out")) == (0, ["a.jpg"])
     assert ("there already" in ended.stdout) == (change != "edited")
 
 
-def test_a_namesake_from_another_card_replaces_no_result(embedded_stack, tmp_path):
+def test_a_namesake_from_another_card_replaces_no_result(standalone_stack, tmp_path):
     for card in "12":
         write(tmp_path / card / "a.jpg", photo_jpeg(64, 48, seed=int(card)))
-        push(embedded_stack, tmp_path, card)
+        push(standalone_stack, tmp_path, card)
         shutil.rmtree(tmp_path / card)
 
     assert files(tmp_path / "out") == ["a-2.jpg", "a.jpg"]
 
 
 @pytest.mark.parametrize("given", [["in"], ["in/1.HEIC", "in/1.JPG", "in/2.JPG", "in/2.HEIC"]])
-def test_the_jpeg_of_a_pair_gets_the_plain_name_whichever_is_slower(embedded_stack, tmp_path, given):
+def test_the_jpeg_of_a_pair_gets_the_plain_name_whichever_is_slower(standalone_stack, tmp_path, given):
     # Only the names count for the rule.
     for name, side in {"1.HEIC": 8, "1.JPG": 1500, "2.HEIC": 1500, "2.JPG": 8}.items():
         write(tmp_path / "in" / name, photo_jpeg(side, side))
 
-    push(embedded_stack, tmp_path, "--processing", "blur:2", *given)
+    push(standalone_stack, tmp_path, "--processing", "blur:2", *given)
 
     assert files(tmp_path / "out") == ["1-2.jpg", "1.JPG", "2-2.jpg", "2.JPG"]
 
 
-@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
+@pytest.mark.parametrize("stack", ["standalone"], indirect=True)
 def test_other_steps_keep_a_result_that_was_edited(stack, tmp_path):
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
     for width in (10, 20, 30):
@@ -395,7 +395,7 @@ def test_other_steps_keep_a_result_that_was_edited(stack, tmp_path):
     assert {path.name for path in tmp_path.glob("processed/*.jpg")} == {"cat.jpg", "cat-2.jpg"}
 
 
-@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
+@pytest.mark.parametrize("stack", ["standalone"], indirect=True)
 def test_token_finds_the_service_that_push_finds(stack, tmp_path):
     environment = {"GATEWAY_PORT": str(free_port()), "DATA_DIR": str(stack.folder / "data")}
     token = run_command("token", environment=environment, cwd=tmp_path).stdout.strip()

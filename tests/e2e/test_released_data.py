@@ -75,15 +75,15 @@ def push_again(stack, notes):
 def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_path):
     """The owners are Keycloak's demo users."""
     seen = unpack(archive, tmp_path)
-    is_embedded = (tmp_path / "data").exists()
+    is_one_process = (tmp_path / "data").exists()
     with ExitStack() as cleanup:
-        services = {} if is_embedded else restored(tmp_path, settings, cleanup)
+        services = {} if is_one_process else restored(tmp_path, settings, cleanup)
         if ticket := seen.get("ticket"):
             renew_tickets(tmp_path, services)
         if (tmp_path / "origin").exists():
             move_origin(tmp_path, services)
         stack = cleanup.enter_context(
-            closing(ForkedStack(tmp_path, ENVIRONMENT | services, None if is_embedded else settings.issuer))
+            closing(ForkedStack(tmp_path, ENVIRONMENT | services, None if is_one_process else settings.issuer))
         )
         stack.start()
         user = stack.as_user()

@@ -19,8 +19,8 @@ PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "25"), "go": ("go-nocgo",
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["curl", *repeats("java", "go", "node")])
-def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
-    stack = embedded_stack
+def test_an_upload_arrives_whole(standalone_stack, name, tmp_path):
+    stack = standalone_stack
     url = f"http://127.0.0.1:{stack.port}/api/v1/images"
     token = stack.as_user()["Authorization"]
     file = tmp_path / "cat.jpg"

@@ -62,7 +62,7 @@ def server_in(cleanup, tmp_path):
 
 
 def command(installation, *words):
-    data = ["--data", str(installation.folder / "data")] if installation.embedded else []
+    data = ["--data", str(installation.folder / "data")] if installation.is_one_process else []
     return run_command(*words, *data, environment=installation.environment, cwd=installation.folder)
 
 

@@ -33,7 +33,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
 
 
 @pytest.fixture
-def embedded(shared: Stack) -> Iterator[Stack]:
+def standalone(shared: Stack) -> Iterator[Stack]:
     """Empties the service afterwards, because whatever a test leaves would change what the next one is told."""
     yield shared
     user = shared.as_user()
@@ -50,13 +50,13 @@ def litter(stack: Stack, key: str) -> Path:
     return path
 
 
-def test_a_database_that_knows_little_of_what_is_stored_is_doubted(embedded: Stack) -> None:
+def test_a_database_that_knows_little_of_what_is_stored_is_doubted(standalone: Stack) -> None:
     strays = [
-        litter(embedded, f"{bucket}/{uuid7()}{end}")
+        litter(standalone, f"{bucket}/{uuid7()}{end}")
         for bucket, end in (("raw-images", ""), ("processed-images", "/1"))
         for _ in range(60)
     ]
-    data = str(embedded.folder / "data")
+    data = str(standalone.folder / "data")
 
     status, lines, said = sweep("--data", data, "--grace", "0")
     assert (status, lines) == (1, [])
@@ -72,15 +72,15 @@ def test_a_database_that_knows_little_of_what_is_stored_is_doubted(embedded: Sta
     assert not any(path.exists() for path in strays)
 
 
-def test_orphaned_objects_are_removed_and_images_are_still_served(embedded: Stack) -> None:
-    user = embedded.as_user()
-    data = str(embedded.folder / "data")
-    image_id = embedded.upload(user, photo_jpeg(64, 48)).json()["id"]
-    embedded.final(user, image_id)
+def test_orphaned_objects_are_removed_and_images_are_still_served(standalone: Stack) -> None:
+    user = standalone.as_user()
+    data = str(standalone.folder / "data")
+    image_id = standalone.upload(user, photo_jpeg(64, 48)).json()["id"]
+    standalone.final(user, image_id)
     original, result = f"raw-images/{uuid7()}", f"processed-images/{image_id}/7"
-    strays = [litter(embedded, original), litter(embedded, result)]
-    folder = embedded.folder / "data/blobs/raw-images/set-aside"
-    note = litter(embedded, "raw-images/notes.txt")
+    strays = [litter(standalone, original), litter(standalone, result)]
+    folder = standalone.folder / "data/blobs/raw-images/set-aside"
+    note = litter(standalone, "raw-images/notes.txt")
 
     # when it is only asked what it would do
     status, lines, _ = sweep("--data", data, "--dry-run")
@@ -98,7 +98,7 @@ def test_orphaned_objects_are_removed_and_images_are_still_served(embedded: Stac
     assert "0.2 s" in said
     assert not any(path.exists() for path in strays)
     assert note.exists()
-    assert embedded.http.get(f"/api/v1/images/{image_id}/content", headers=user).status_code == 200
+    assert standalone.http.get(f"/api/v1/images/{image_id}/content", headers=user).status_code == 200
 
     # and again
     _, [line, _], _ = sweep("--data", data, "--grace", "0")
@@ -106,16 +106,16 @@ def test_orphaned_objects_are_removed_and_images_are_still_served(embedded: Stac
     assert line.endswith(" 0 final images without an object. 0 expired idempotency keys removed.")
 
 
-def test_an_image_whose_object_is_gone_is_named(embedded: Stack) -> None:
-    user = embedded.as_user()
-    image_id = embedded.upload(user, photo_jpeg(64, 48)).json()["id"]
-    embedded.final(user, image_id)
-    (embedded.folder / "data/blobs/raw-images" / image_id).unlink()
+def test_an_image_whose_object_is_gone_is_named(standalone: Stack) -> None:
+    user = standalone.as_user()
+    image_id = standalone.upload(user, photo_jpeg(64, 48)).json()["id"]
+    standalone.final(user, image_id)
+    (standalone.folder / "data/blobs/raw-images" / image_id).unlink()
 
-    status, lines, _ = sweep("--data", str(embedded.folder / "data"), "--grace", "0")
+    status, lines, _ = sweep("--data", str(standalone.folder / "data"), "--grace", "0")
 
     assert (status, lines[0]) == (0, f"without its object: image {image_id}")
-    assert embedded.http.get(f"/api/v1/images/{image_id}", headers=user).status_code == 200
+    assert standalone.http.get(f"/api/v1/images/{image_id}", headers=user).status_code == 200
 
 
 def test_a_database_that_is_not_migrated_is_refused(migrated_environment: dict[str, str]) -> None:

@@ -27,10 +27,10 @@ def collector() -> Iterator[Collector]:
     collector.close()
 
 
-@pytest.fixture(params=["embedded", "services"])
+@pytest.fixture(params=["standalone", "services"])
 def traced(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -> Iterator[Stack]:
     """Services of its own: nobody else's worker takes its pictures."""
-    if request.param == "embedded":
+    if request.param == "standalone":
         stack = ForkedStack(tmp_path, {}, None)
         try:
             yield stack
@@ -65,7 +65,9 @@ def test_programs_send_one_tree_to_a_collector(traced: Stack, collector: Collect
         "POST /api/v1/upload": {"store original": {}, "commit row": {}, "publish": {"process": process}}
     }
     programs = (
-        {"image-processor-standalone"} if traced.embedded else {"image-processor-gateway", "image-processor-worker"}
+        {"image-processor-standalone"}
+        if traced.is_one_process
+        else {"image-processor-gateway", "image-processor-worker"}
     )
     assert collector.services[trace] == programs
     # and probes are in no trace
@@ -75,7 +77,7 @@ def test_programs_send_one_tree_to_a_collector(traced: Stack, collector: Collect
     assert {line["trace_id"] for line in lines if line["event"] in ("upload accepted", "image completed")} == {trace}
 
 
-@pytest.mark.parametrize("traced", ["embedded"], indirect=True)
+@pytest.mark.parametrize("traced", ["standalone"], indirect=True)
 def test_an_unavailable_collector_delays_nothing(traced: Stack) -> None:
     # given
     port = free_port()

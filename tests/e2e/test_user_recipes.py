@@ -46,17 +46,17 @@ def run(code, script, url):
 
 
 @pytest.fixture
-def private(embedded_stack, tmp_path):
-    names = run(example_of(PRIVATE), tmp_path / "private.py", embedded_stack.url)
+def private(standalone_stack, tmp_path):
+    names = run(example_of(PRIVATE), tmp_path / "private.py", standalone_stack.url)
     with names["service"]:
         yield names
 
 
 @pytest.fixture
-def erase(embedded_stack, tmp_path):
+def erase(standalone_stack, tmp_path):
     [folder] = re.findall(r"`key_prefix=(.*?)`", ERASE)
     code = f"{example_of(ERASE)}\ndef folder_of(user_id):\n    return {folder}\n"
-    names = run(code, tmp_path / "erase.py", embedded_stack.url)
+    names = run(code, tmp_path / "erase.py", standalone_stack.url)
     with names["service"]:
         yield names
 

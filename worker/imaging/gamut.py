@@ -17,7 +17,7 @@ from common.formats.header import Header
 from common.formats.jpeg import JpegHeader
 from common.formats.tiff import TiffHeader
 from worker.imaging.decoding.colour import is_wide, srgb_to_p3
-from worker.imaging.decoding.embedded_profiles import embedded_profile
+from worker.imaging.decoding.file_profiles import file_profile
 from worker.imaging.decoding.jxl import original_profile
 from worker.imaging.steps.watermark import LoadedMark
 from worker.imaging.text.drawing import prepared_text
@@ -46,7 +46,7 @@ def _has_wide_colours(data: bytes, header: Header) -> bool:
             return False
         case TiffHeader() if header.directory.number(tiff.PHOTOMETRIC, tiff.RGB) in (tiff.CMYK, tiff.CIELAB):
             return False
-    return is_wide(original_profile(data, header) if header.kind is Format.JXL else embedded_profile(data, header))
+    return is_wide(original_profile(data, header) if header.kind is Format.JXL else file_profile(data, header))
 
 
 def with_colours_in_p3(requested: Processing) -> Processing:

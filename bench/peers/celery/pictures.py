@@ -41,10 +41,10 @@ def as_shown(image: Image.Image) -> Image.Image:
 
 
 @lru_cache(8)
-def to_srgb(embedded: bytes | None) -> ImageCms.ImageCmsTransform | None:
-    if not embedded or "sRGB" in ImageCms.getProfileDescription(io.BytesIO(embedded)):
+def to_srgb(profile: bytes | None) -> ImageCms.ImageCmsTransform | None:
+    if not profile or "sRGB" in ImageCms.getProfileDescription(io.BytesIO(profile)):
         return None
-    return ImageCms.buildTransform(io.BytesIO(embedded), ImageCms.createProfile("sRGB"), "RGB", "RGB")
+    return ImageCms.buildTransform(io.BytesIO(profile), ImageCms.createProfile("sRGB"), "RGB", "RGB")
 
 
 def render(key: str, process: Callable[[Image.Image], Image.Image] = as_stored) -> None:

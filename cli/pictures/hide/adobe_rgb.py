@@ -1,6 +1,6 @@
 """Marks a JPEG as Adobe RGB again, after `hide` has removed its metadata.
 
-Most cameras name Adobe RGB only in EXIF, and embed no colour profile. Without that EXIF, the colours would look dull.
+Most cameras name Adobe RGB only in EXIF, and store no colour profile. Without that EXIF, the colours would look dull.
 """
 
 import struct

@@ -4,7 +4,7 @@ import hashlib
 from pathlib import Path
 
 from cli.messages import RequestFailed, WrongUsage, printable
-from cli.pictures.hide.embedded import without_embedded
+from cli.pictures.hide.extra_pictures import without_extra_pictures
 from cli.pictures.hide.redacted import RedactedPicture, kept_renditions
 from common.domain.visibility.hiding import PARTS
 from common.formats import Format, Limits
@@ -46,9 +46,9 @@ class FileEdit:
         self._size = header.upright_size if header else None
 
     async def redact(self, _: AsyncClient, image: Image) -> RedactedPicture:
-        """Returns the edited file without its embedded pictures.
+        """Returns the edited file without its extra pictures.
 
-        Raises RequestFailed if the file is unedited, may keep an embedded picture, or has a size that would uncover an
+        Raises RequestFailed if the file is unedited, may keep an extra picture, or has a size that would uncover an
         area that a rendition hides.
         """
         if self.identity == image["sha256"]:
@@ -62,7 +62,7 @@ class FileEdit:
             raise RequestFailed(
                 f"A rendition has a redact, so the file must keep the size {image['width']}x{image['height']}."
             )
-        return RedactedPicture(without_embedded(self._redacted.content, self._limits), self._redacted.suffix)
+        return RedactedPicture(without_extra_pictures(self._redacted.content, self._limits), self._redacted.suffix)
 
     def covers_redactions_of(self, _: Image) -> bool:
         """Returns False, because nobody can tell what the user has painted over."""

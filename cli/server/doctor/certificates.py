@@ -37,7 +37,7 @@ class Endpoint:
 def tls_endpoints(settings: Settings) -> list[Endpoint]:
     """Returns each host in the settings that this installation may reach with TLS."""
     found: list[Endpoint] = []
-    if settings.has_issuer and settings.mode != "embedded":
+    if settings.has_issuer and not settings.is_standalone:
         found += _endpoints("issuer", settings.oidc_issuer or settings.keycloak_url)
     if settings.uses_s3:
         found += _endpoints("object store", settings.minio_endpoint)

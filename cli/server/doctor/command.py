@@ -48,7 +48,7 @@ from common.wiring import open_ports
 COLOURS = {Grade.OK: typer.colors.GREEN, Grade.WARNING: typer.colors.YELLOW, Grade.FAILED: typer.colors.RED}
 
 
-def running_embedded_folder() -> Path | None:
+def running_data_folder() -> Path | None:
     """Returns the data folder to examine when `--data` is missing, and tells the user about the choice.
 
     That is DATA_DIR if `serve` has used it, or if `standalone` is running on it. Returns None, which stands for the
@@ -105,7 +105,7 @@ def _mode_examinations(settings: Settings) -> dict[str, Examination]:
     if settings.mode == "server":
         examinations["server"] = partial(examine_server, settings)
         examinations["link key"] = partial(examine_link_key_file, settings)
-    if settings.has_issuer and settings.mode != "embedded":
+    if settings.has_issuer and not settings.is_standalone:
         examinations["issuer"] = partial(examine_issuer, settings)
     if settings.mode == "distributed":
         examinations["encryption"] = partial(examine_encryption, settings)
@@ -152,7 +152,7 @@ def _storage_examinations(settings: Settings, ports: Ports) -> dict[str, Examina
 
 def _inapplicable_examinations(settings: Settings) -> list[str]:
     """Returns the names of the usual examinations whose service this installation doesn't have."""
-    if settings.mode == "embedded":
+    if settings.is_standalone:
         return ["queue"]
     names = []
     if settings.mode == "server":

@@ -1,4 +1,4 @@
-"""The embedded mode's demo accounts. Its issuer makes their tokens, and a source may name one as its owner."""
+"""The standalone mode's demo accounts. Its issuer makes their tokens, and a source may name one as its owner."""
 
 from uuid import UUID, uuid5
 

@@ -54,8 +54,8 @@ def run_program(name, folder, run):
 
 
 @pytest.mark.parametrize("name", ["python", "java", "go", "typescript-fetch", "typescript-axios", *OF_NPM])
-def test_a_client_uploads_waits_and_downloads(name, embedded_stack, tmp_path, request):
-    (tmp_path / "openapi.json").write_bytes(embedded_stack.http.get("/openapi.json").content)
+def test_a_client_uploads_waits_and_downloads(name, standalone_stack, tmp_path, request):
+    (tmp_path / "openapi.json").write_bytes(standalone_stack.http.get("/openapi.json").content)
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(80, 60))
     if name in OF_NPM:
         package, command = OF_NPM[name]
@@ -68,24 +68,26 @@ def test_a_client_uploads_waits_and_downloads(name, embedded_stack, tmp_path, re
         run_in(tmp_path, "java", "-jar", request.getfixturevalue("jar"), "generate", *options.split())
         if name.startswith("typescript"):
             npm_install(tmp_path, *TYPESCRIPT)
-    run = partial(run_in, tmp_path, URL=embedded_stack.url, TOKEN=embedded_stack.token())
+    run = partial(run_in, tmp_path, URL=standalone_stack.url, TOKEN=standalone_stack.token())
 
     image_id, status = run_program(name, tmp_path, run).split()
 
-    image = embedded_stack.http.get(f"/api/v1/images/{image_id}", headers=embedded_stack.as_user()).json()
+    image = standalone_stack.http.get(f"/api/v1/images/{image_id}", headers=standalone_stack.as_user()).json()
     assert (status, image["tags"], set(image["renditions"])) == ("completed", ["red", "sale"], {"default", "thumb"})
     with Image.open(tmp_path / "result") as result:
         assert (result.format, result.size) == ("PNG", (40, 30))
 
 
-def test_postman_uploads_waits_downloads_and_lists(embedded_stack, tmp_path):
-    (tmp_path / "openapi.json").write_bytes(embedded_stack.http.get("/openapi.json").content)
+def test_postman_uploads_waits_downloads_and_lists(standalone_stack, tmp_path):
+    (tmp_path / "openapi.json").write_bytes(standalone_stack.http.get("/openapi.json").content)
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(80, 60))
     (tmp_path / "dog.jpg").write_bytes(photo_jpeg(800, 400))
     shutil.copy(HERE / "postman.cjs", tmp_path)
     npm_install(tmp_path, "openapi-to-postmanv2@6.4.6", "newman@6.2.2")
 
-    found = json.loads(run_in(tmp_path, "node", "postman.cjs", URL=embedded_stack.url, TOKEN=embedded_stack.token()))
+    found = json.loads(
+        run_in(tmp_path, "node", "postman.cjs", URL=standalone_stack.url, TOKEN=standalone_stack.token())
+    )
 
     assert found["status"] == "completed"
     assert [(image["tags"], list(image["renditions"])) for image in found["newest"]] == [([], ["default"])] * 3
@@ -93,16 +95,16 @@ def test_postman_uploads_waits_downloads_and_lists(embedded_stack, tmp_path):
         assert result.size == (800, 400)
 
 
-def test_bruno_uploads_reads_downloads_and_lists(embedded_stack, tmp_path):
-    (tmp_path / "openapi.json").write_bytes(embedded_stack.http.get("/openapi.json").content)
+def test_bruno_uploads_reads_downloads_and_lists(standalone_stack, tmp_path):
+    (tmp_path / "openapi.json").write_bytes(standalone_stack.http.get("/openapi.json").content)
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(80, 60))
     shutil.copy(HERE / "bruno.cjs", tmp_path)
     npm_install(tmp_path, "@usebruno/converters@0.23.0", "@usebruno/cli@4.3.0")
-    run = partial(run_in, tmp_path, "node", "bruno.cjs", URL=embedded_stack.url, TOKEN=embedded_stack.token())
+    run = partial(run_in, tmp_path, "node", "bruno.cjs", URL=standalone_stack.url, TOKEN=standalone_stack.token())
 
     [upload] = json.loads(run(json.dumps({"image": ["cat.jpg"]}), "Upload a picture"))
     assert upload["status"] == 202, upload
-    image = embedded_stack.final(embedded_stack.as_user(), upload["data"]["id"])
+    image = standalone_stack.final(standalone_stack.as_user(), upload["data"]["id"])
     responses = json.loads(
         run(json.dumps({"id": image["id"]}), "Read its status", "Download the result", "List images")
     )

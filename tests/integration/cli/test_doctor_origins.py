@@ -2,14 +2,14 @@
 
 import json
 
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from cli.server.doctor.command import run_doctor
 from tests.support.servers.databases import sqlite_database
 
 
 async def test_doctor_fails_for_a_missing_folder(tmp_path, capsys):
     (tmp_path / "data").mkdir()
-    settings = embedded_settings(
+    settings = standalone_settings(
         data=tmp_path / "data", sources={"here": tmp_path, "gone": tmp_path / "gone", "uploads": None}
     )
     sqlite_database(tmp_path / "data")

@@ -1,4 +1,4 @@
-"""The embedded mode on its real server.
+"""The standalone mode on its real server.
 
 No page of a web site gets a token or a picture out of it, by whatever name it calls.
 """

@@ -1,4 +1,4 @@
-"""`image-processor webhooks`, on the folder of an embedded service."""
+"""`image-processor webhooks`, on the folder of a standalone service."""
 
 import asyncio
 from collections.abc import Callable

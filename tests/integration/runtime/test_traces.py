@@ -11,7 +11,7 @@ from typing import Any
 import httpx
 import pytest
 
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from common.config.settings import Settings, load
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Priority
@@ -43,7 +43,7 @@ def running(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) 
     often: dict[str, Any] = {"dispatch_interval_seconds": 0.1, "worker_processes": 1, "rate_limit": "off"}
     if request.param == "embedded":
         sqlite_database(tmp_path)
-        yield embedded_settings(data=tmp_path).model_copy(update=often)
+        yield standalone_settings(data=tmp_path).model_copy(update=often)
         return
     with own_services(settings) as addresses:
         yield load(**often, **{name.lower(): url for name, url in addresses.items()})

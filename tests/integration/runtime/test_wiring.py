@@ -30,7 +30,7 @@ print(*sorted({"aio_pika", "aiohttp", "minio", "redis", "limits", "fastapi", "PI
 
 
 @pytest.mark.slow
-def test_the_embedded_mode_loads_no_client_of_a_service(tmp_path: Path) -> None:
+def test_the_standalone_mode_loads_no_client_of_a_service(tmp_path: Path) -> None:
     ended = subprocess.run(
         [sys.executable, "-c", PROGRAM, str(tmp_path)], capture_output=True, text=True, timeout=60, check=False
     )

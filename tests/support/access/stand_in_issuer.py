@@ -1,4 +1,4 @@
-"""The embedded mode's token issuer as a server of its own, for runs without Keycloak.
+"""The standalone mode's token issuer as a server of its own, for runs without Keycloak.
 
 It has Keycloak's URLs and demo users.
 """

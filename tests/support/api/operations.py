@@ -33,7 +33,7 @@ OPEN = {
     "/t/{secret}",
     "/t/{secret}/images/{id}",
     "/t/{secret}/file",
-    # the embedded mode's issuer alone
+    # the standalone mode's issuer alone
     "/realms/ImageProcessor/.well-known/openid-configuration",
     "/realms/ImageProcessor/protocol/openid-connect/auth",
     "/realms/ImageProcessor/protocol/openid-connect/certs",

@@ -28,7 +28,7 @@ def dng(
     size=(96, 64),
     *,
     scene=None,
-    embedded=None,
+    camera_preview=None,
     orientation=1,
     exposure=1.0,
     has_position=False,
@@ -41,7 +41,7 @@ def dng(
 
     The sensor's data come last.
 
-    `embedded` is the camera's own picture: a JPEG's bytes, or an image, which becomes one.
+    `camera_preview` is the camera's own picture: a JPEG's bytes, or an image, which becomes one.
     `shading` multiplies the light, by row, column and colour. `opcodes`: lists of them by their tags.
     """
     scene = scene or quarters(size)
@@ -65,7 +65,7 @@ def dng(
         main[34853] = (_LONG, [_append_directory(file, position)])
     mosaic = _mosaic(scene, exposure * shading, black)
     lists = {tag: (_BYTE, struct.pack(">I", len(each)) + b"".join(each)) for tag, each in (opcodes or {}).items()}
-    preview = _append_preview(file, embedded) if embedded else None
+    preview = _append_preview(file, camera_preview) if camera_preview else None
     mosaic_at = len(file) + 1024 + sum(len(content) for _, content in lists.values())  # behind the directories
     sensor = _layout(scene.size, [16], mosaic_at, len(mosaic)) | {
         254: (_LONG, [0]),
@@ -98,12 +98,12 @@ def _mosaic(scene, exposure, black):
     return (light[rows, columns, rows % 2 + columns % 2] * (65535 - black) + black).astype("<u2").tobytes()
 
 
-def _append_preview(file, embedded):
-    if not isinstance(embedded, bytes):
-        embedded.save(jpeg := io.BytesIO(), "JPEG", quality=95)
-        embedded = jpeg.getvalue()
-    tags = _layout(Image.open(io.BytesIO(embedded)).size, [8, 8, 8], len(file), len(embedded))
-    file += embedded + bytes(len(embedded) % 2)
+def _append_preview(file, camera_preview):
+    if not isinstance(camera_preview, bytes):
+        camera_preview.save(jpeg := io.BytesIO(), "JPEG", quality=95)
+        camera_preview = jpeg.getvalue()
+    tags = _layout(Image.open(io.BytesIO(camera_preview)).size, [8, 8, 8], len(file), len(camera_preview))
+    file += camera_preview + bytes(len(camera_preview) % 2)
     return tags | {254: (_LONG, [1]), 259: (_SHORT, [7]), 262: (_SHORT, [6])}
 
 

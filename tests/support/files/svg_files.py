@@ -17,7 +17,7 @@ def svg(body, root='xmlns="http://www.w3.org/2000/svg" width="20" height="10"'):
     return f"<svg {root}>{body}</svg>".encode()
 
 
-def embedded(content, kind="image/png"):
+def inline(content, kind="image/png"):
     return f'<image width="20" height="10" href="data:{kind};base64,{base64.b64encode(content).decode()}"/>'
 
 

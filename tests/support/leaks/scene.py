@@ -156,7 +156,7 @@ class Scene:
 
     def run_client(self, *arguments: str) -> Ended:
         """Runs a command that uses the API."""
-        if self.stack.embedded:
+        if self.stack.is_one_process:
             login = ["--api-key", self.stack.token()]
         else:
             login = ["--user", "user", "--password", "password"]
@@ -164,7 +164,7 @@ class Scene:
 
     def run_on_database(self, *arguments: str) -> Ended:
         """Runs a command that works on the database, for this seed's images."""
-        data = ["--data", str(self.stack.folder / "data")] if self.stack.embedded else []
+        data = ["--data", str(self.stack.folder / "data")] if self.stack.is_one_process else []
         return self._run(arguments, ["--key-prefix", self.prefix, *data])
 
     def _run(self, arguments: tuple[str, ...], options: list[str]) -> Ended:

@@ -35,7 +35,7 @@ class _Found(NamedTuple):
 def search(stack: Stack, seed: int, judges: Collection[Judge] = tuple(Judge)) -> None:
     """Raises AssertionError with the seed, every finding of the judges, and the owner's operations."""
     rng = Random(seed)
-    plot = plot_of(seed, rng, can_add_accounts=stack.embedded)
+    plot = plot_of(seed, rng, can_add_accounts=stack.is_one_process)
     scene = Scene(stack, rng, key_count=plot.key_count, extension=plot.extension)
     trial = _Trial(scene, judges)
     try:

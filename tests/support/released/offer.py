@@ -18,7 +18,7 @@ from fastapi.routing import iter_route_contexts
 from prometheus_client import REGISTRY
 
 import cli.main
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from common.wiring import open_dev_issuer, open_ports
 from gateway.app import create_app
 
@@ -136,7 +136,7 @@ def routes(app):
 
 
 async def offer(data):
-    settings = embedded_settings(3000, data)
+    settings = standalone_settings(3000, data)
     issuer = open_dev_issuer(settings)
     async with open_ports(settings, issuer) as ports:
         app = create_app(settings, ports, issuer)

@@ -261,7 +261,7 @@ def use(stack, offer):
     paths += [f"/api/v1/images/{each}{part}" for each in ids for part in ("", "/status", "/content", "/original")]
     remade = use_remake(stack, user) if "renditions remake" in offer else None
     quota = use_quota(stack) if "accounts quota" in offer else None
-    exported = use_export(stack, user) if "image-processor export" in offer and stack.embedded else None
+    exported = use_export(stack, user) if "image-processor export" in offer and stack.is_one_process else None
     responses = {path: response_of(stack, user, path) for path in paths}
     for worker in stack.workers:
         worker.stop()
@@ -282,7 +282,7 @@ def use(stack, offer):
     (stack.folder / "seen.json").write_text(json.dumps(seen, indent=1))
 
 
-def record_embedded(folder, program, offer):
+def record_one_process(folder, program, offer):
     with closing(Stack(folder, ENVIRONMENT, None, program)) as stack:
         stack.start()
         (folder / "cat.jpg").write_bytes(PHOTO)
@@ -335,7 +335,7 @@ def record(commit, folder):
     for example in ("config.example.yaml", ".env.example"):
         (target / example).write_bytes((folder / example).read_bytes())
     offer = (target / "offer.json").read_text()
-    for name, write in (("embedded", record_embedded), ("distributed", record_distributed)):
+    for name, write in (("embedded", record_one_process), ("distributed", record_distributed)):
         (folder / name).mkdir()
         if "route GET /s/" in offer:
             (folder / name / "origin").mkdir()

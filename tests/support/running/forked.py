@@ -70,7 +70,7 @@ class ForkedStack(Stack):
     worker_port = 0
 
     def start_gateway(self) -> None:
-        if self.embedded:
+        if self.is_one_process:
             if not (data := self.folder / "data").exists():
                 data.mkdir()
                 sqlite_database(data)

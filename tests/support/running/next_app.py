@@ -33,7 +33,7 @@ def running_next_app(folder, source_url):
 
     The source needs samples/sample.jpg.
 
-    The site's own files get an embedded service, because a container can't reach a site on loopback.
+    The site's own files get a standalone service, because a container can't reach a site on loopback.
     """
     for part in ("client/js", "examples/next"):
         shutil.copytree(ROOT / part, folder / part, ignore=shutil.ignore_patterns("node_modules", ".next"))

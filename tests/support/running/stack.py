@@ -1,4 +1,4 @@
-"""The service as real processes, embedded or over real services, driven over HTTP as a client would."""
+"""The service as real processes, in one process or over real services, driven over HTTP as a client would."""
 
 import base64
 import json
@@ -71,7 +71,7 @@ class Process:
 
 
 class Stack:
-    """`start_gateway` and `start_worker` are one program in the embedded mode, and several over real services."""
+    """`start_gateway` and `start_worker` are one program in the one-process mode, and several over real services."""
 
     def __init__(
         self, folder: Path, environment: dict[str, str], issuer: str | None, program: Sequence[str] = (PROGRAM,)
@@ -80,7 +80,7 @@ class Stack:
         self.folder = folder
         self.port = free_port()
         self.url = f"http://localhost:{self.port}"
-        self.embedded = issuer is None
+        self.is_one_process = issuer is None
         self.issuer = issuer or f"{self.url}/realms/ImageProcessor"
         # The same on every machine, whatever its number of cores.
         self.environment = {"WORKER_PROCESSES": "1"} | environment
@@ -95,12 +95,12 @@ class Stack:
 
     def start(self, workers: int = 1) -> None:
         self.start_gateway()
-        if not self.embedded:
+        if not self.is_one_process:
             for _ in range(workers):
                 self.start_worker()
 
     def start_gateway(self) -> None:
-        if self.embedded:
+        if self.is_one_process:
             arguments = [*self.command(), "--port", str(self.port), "--data", str(self.folder / "data")]
             self.gateway = Process(arguments, self.environment, self.folder / f"{arguments[0]}.log", self.program)
         else:
@@ -109,7 +109,7 @@ class Stack:
         wait_until(self._responds, f"the gateway; its log: {self.gateway.log}", 60)
 
     def command(self) -> list[str]:
-        """Of the embedded mode."""
+        """Of the one-process mode."""
         return ["standalone"]
 
     def start_worker(self) -> Process:

@@ -1,4 +1,4 @@
-"""The embedded mode's issuer over HTTP: it responds as a client of Keycloak expects, and refuses everybody else."""
+"""The standalone mode's issuer over HTTP: it responds as a client of Keycloak expects, and refuses everybody else."""
 
 import base64
 import hashlib

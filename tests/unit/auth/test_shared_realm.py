@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from structlog.testing import capture_logs
 
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.adapters.keycloak.key_set import read_jwks
 from common.errors import Unauthorized
@@ -80,7 +80,7 @@ def test_standalone_ignores_both_settings(monkeypatch, tmp_path):
     for name, value in SHARED.items():
         monkeypatch.setenv(name.upper(), value)
 
-    settings = embedded_settings(data=tmp_path)
+    settings = standalone_settings(data=tmp_path)
 
     assert (settings.admin_role, settings.oidc_required_role) == ("admin", None)
 

@@ -7,7 +7,7 @@ import pytest
 import typer
 
 from cli.api.session import EXIT_STOPPED, found_service
-from cli.one_process.settings import embedded_settings, locking_data_folder
+from cli.one_process.settings import locking_data_folder, standalone_settings
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
 
 
@@ -21,7 +21,7 @@ async def test_a_stop_while_waiting_starts_no_service(
     asyncio.get_running_loop().call_soon(stop.set)
 
     with locking_data_folder(data, ""), pytest.raises(typer.Exit) as raised:
-        async with found_service(embedded_settings(data=data), None, stop):
+        async with found_service(standalone_settings(data=data), None, stop):
             pass
 
     assert raised.value.exit_code == EXIT_STOPPED

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from cli.one_process.example_url import how_to_see
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from cli.one_process.source_options import with_sample_source, with_trial_sources
 from cli.server.standalone import start_message
 from common.errors import WrongConfiguration
@@ -17,7 +17,7 @@ from tests.support.settings import (
 
 
 def given(*options):
-    return with_trial_sources(embedded_settings(4000), options)
+    return with_trial_sources(standalone_settings(4000), options)
 
 
 def test_sources_of_the_command_line_are_public_and_join_the_configured_ones():
@@ -89,6 +89,6 @@ def test_the_quickstart_shows_the_sample_photo_unless_the_settings_have_its_sour
     ],
 )
 def test_the_start_message_says_what_the_default_result_is(more, is_gray, only_stores):
-    message = start_message(embedded_settings(4000, **more))
+    message = start_message(standalone_settings(4000, **more))
 
     assert ("is gray" in message, "only stores" in message) == (is_gray, only_stores)

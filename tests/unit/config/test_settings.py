@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from cli.main import main
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from common.config.settings import SECRETS, Settings, load
 from common.errors import WrongConfiguration
 from tests.support.settings import ROOT
@@ -190,26 +190,26 @@ def test_production_takes_real_passwords() -> None:
     assert settings.environment == "production"
 
 
-def test_the_embedded_mode_refuses_production() -> None:
+def test_the_standalone_mode_refuses_production() -> None:
     with pytest.raises(WrongConfiguration, match="ENVIRONMENT: "):
         load(environment="production", mode="embedded")
 
 
-def test_the_embedded_mode_goes_by_the_settings_where_the_command_line_says_nothing(empty_folder: Path) -> None:
-    assert embedded_settings().log_level == "warning"
+def test_the_standalone_mode_goes_by_the_settings_where_the_command_line_says_nothing(empty_folder: Path) -> None:
+    assert standalone_settings().log_level == "warning"
 
     (empty_folder / ".env").write_text("DATA_DIR=elsewhere\nGATEWAY_PORT=4000\nLOG_LEVEL=info\n")
-    settings = embedded_settings()
+    settings = standalone_settings()
 
     assert (settings.data_dir, settings.storage_path) == (Path("elsewhere"), Path("elsewhere/blobs"))
     assert (settings.gateway_port, settings.issuer) == (4000, "http://localhost:4000/realms/ImageProcessor")
     assert settings.log_level == "info"
-    assert embedded_settings(5000, Path("here")).gateway_port == 5000
-    assert embedded_settings(5000, Path("here")).data_dir == Path("here")
+    assert standalone_settings(5000, Path("here")).gateway_port == 5000
+    assert standalone_settings(5000, Path("here")).data_dir == Path("here")
 
 
-def test_links_of_the_embedded_mode_begin_with_its_own_address(empty_folder: Path) -> None:
-    assert embedded_settings(5000, Path("here")).link(UUID(int=1), "flip").startswith("http://localhost:5000/i/")
+def test_links_of_the_standalone_mode_begin_with_its_own_address(empty_folder: Path) -> None:
+    assert standalone_settings(5000, Path("here")).link(UUID(int=1), "flip").startswith("http://localhost:5000/i/")
 
 
 def test_secrets_do_not_show_when_printed() -> None:

@@ -181,7 +181,7 @@ def test_secrets_of_a_source_do_not_show_when_printed():
 
 
 @pytest.mark.parametrize(("owner", "user"), [("user", "user"), ("admin", "admin-user")])
-def test_only_the_embedded_mode_takes_a_users_name_as_owner(owner, user, tmp_path):
+def test_only_the_standalone_mode_takes_a_users_name_as_owner(owner, user, tmp_path):
     token = DevIssuer("http://localhost", "realm", "client", tmp_path / "key").issue(user)["access_token"]
     sources = {"shop": {"owner": owner}}
 

@@ -1,4 +1,4 @@
-"""A raw file becomes its embedded picture, or is developed."""
+"""A raw file becomes its camera preview, or is developed."""
 
 import io
 
@@ -47,15 +47,15 @@ def jpeg(image, tags=None, **options):
     return file.getvalue()[:2] + file.getvalue()[20:]  # cameras write no JFIF segment
 
 
-def test_embedded_picture_of_half_the_size_is_used():
-    embedded = Image.new("RGB", (48, 32), (10, 200, 220))
+def test_camera_preview_of_half_the_size_is_used():
+    camera_preview = Image.new("RGB", (48, 32), (10, 200, 220))
 
-    assert_looks_like(photo(dng(embedded=embedded)), embedded)
+    assert_looks_like(photo(dng(camera_preview=camera_preview)), camera_preview)
 
 
-@pytest.mark.parametrize("embedded", [None, Image.new("RGB", (47, 32)), Image.new("RGB", (16, 12))])
-def test_without_a_large_embedded_picture_the_sensor_is_developed(embedded):
-    assert_looks_like(photo(dng(embedded=embedded)), quarters(), tolerance=22)
+@pytest.mark.parametrize("camera_preview", [None, Image.new("RGB", (47, 32)), Image.new("RGB", (16, 12))])
+def test_without_a_large_camera_preview_the_sensor_is_developed(camera_preview):
+    assert_looks_like(photo(dng(camera_preview=camera_preview)), quarters(), tolerance=22)
 
 
 @pytest.mark.parametrize("exposure", [1, 0.15])
@@ -69,22 +69,22 @@ def test_developed_picture_is_neutral_and_not_too_dark(exposure):
 @pytest.mark.parametrize("exposure", [1, 0.15])
 @pytest.mark.parametrize("level", [23, 120, 220])
 @pytest.mark.parametrize("bar", [0, 4])
-def test_developed_picture_is_as_bright_as_the_embedded_one(level, exposure, bar):
+def test_developed_picture_is_as_bright_as_the_camera_preview(level, exposure, bar):
     scene = Image.new("RGB", (96, 64), (level,) * 3)
-    embedded = scene.resize((36, 24)).crop((0, -bar, 36, 24 + bar))
+    camera_preview = scene.resize((36, 24)).crop((0, -bar, 36, 24 + bar))
 
-    assert_looks_like(photo(dng(scene=scene, embedded=embedded, exposure=exposure)), scene)
+    assert_looks_like(photo(dng(scene=scene, camera_preview=camera_preview, exposure=exposure)), scene)
 
 
 def test_lamp_at_dusk_stays_bright():
     scene = Image.new("RGB", (96, 64), (23, 23, 23))
     scene.paste((240, 240, 240), (22, 14, 28, 20))
 
-    assert_looks_like(photo(dng(scene=scene, embedded=scene.reduce(4), exposure=0.5)), scene, tolerance=10)
+    assert_looks_like(photo(dng(scene=scene, camera_preview=scene.reduce(4), exposure=0.5)), scene, tolerance=10)
 
 
 def test_damaged_thumbnail_is_ignored():
-    assert photo(dng(embedded=jpeg(quarters((24, 16)))[:-20])) == photo(dng())
+    assert photo(dng(camera_preview=jpeg(quarters((24, 16)))[:-20])) == photo(dng())
 
 
 def lens_gains(rows, columns):
@@ -102,7 +102,7 @@ def test_gain_maps_make_a_wall_even(tag, black):
     maps = of_mosaic if tag == BEFORE_DEMOSAIC else [gain_map(gains, (0, 0, 80, 96))]
 
     image = photo(
-        dng(scene=wall, embedded=wall.reduce(4), shading=shading, black=black, opcodes={tag: [unknown, *maps]})
+        dng(scene=wall, camera_preview=wall.reduce(4), shading=shading, black=black, opcodes={tag: [unknown, *maps]})
     )
 
     assert np.abs(np.asarray(image, int) - 150).max() <= 3
@@ -140,32 +140,32 @@ def as_pillow_shows(image, orientation):
 
 
 @pytest.mark.parametrize("orientation", range(1, 9))
-@pytest.mark.parametrize("embedded", [None, quarters((60, 40))])
-def test_picture_is_upright(embedded, orientation):
-    image = photo(dng(embedded=embedded, orientation=orientation))
+@pytest.mark.parametrize("camera_preview", [None, quarters((60, 40))])
+def test_picture_is_upright(camera_preview, orientation):
+    image = photo(dng(camera_preview=camera_preview, orientation=orientation))
 
-    assert_looks_like(image, as_pillow_shows(embedded or quarters(), orientation), tolerance=22)
+    assert_looks_like(image, as_pillow_shows(camera_preview or quarters(), orientation), tolerance=22)
 
 
 @pytest.mark.parametrize("orientation", [1, 6])
-def test_embedded_picture_with_its_own_orientation_is_turned_once(orientation):
-    data = dng(embedded=jpeg(quarters(), {ORIENTATION: 6}), orientation=orientation)
+def test_camera_preview_with_its_own_orientation_is_turned_once(orientation):
+    data = dng(camera_preview=jpeg(quarters(), {ORIENTATION: 6}), orientation=orientation)
 
     assert_looks_like(photo(data), as_pillow_shows(quarters(), 6))
 
 
-def test_embedded_picture_that_is_upright_already_stays():
-    assert_looks_like(photo(dng(embedded=quarters((64, 96)), orientation=6)), quarters((64, 96)))
+def test_camera_preview_that_is_upright_already_stays():
+    assert_looks_like(photo(dng(camera_preview=quarters((64, 96)), orientation=6)), quarters((64, 96)))
 
 
-def test_embedded_picture_becomes_srgb():
-    data = dng(embedded=jpeg(Image.new("RGB", (96, 64), (184, 57, 49)), icc_profile=display_p3()))
+def test_camera_preview_becomes_srgb():
+    data = dng(camera_preview=jpeg(Image.new("RGB", (96, 64), (184, 57, 49)), icc_profile=display_p3()))
 
     assert_looks_like(photo(data), Image.new("RGB", (96, 64), (200, 40, 40)))
 
 
-def test_gray_embedded_picture_is_rgb():
-    assert photo(dng(embedded=quarters((60, 40)).convert("L"))).size == (60, 40)
+def test_gray_camera_preview_is_rgb():
+    assert photo(dng(camera_preview=quarters((60, 40)).convert("L"))).size == (60, 40)
 
 
 def test_pixels_become_square():
@@ -173,10 +173,10 @@ def test_pixels_become_square():
 
 
 @pytest.mark.parametrize(
-    "embedded", [None, quarters(), jpeg(quarters(), {POSITION: {1: "N", 2: (48.0, 51.0, 30.0)}})], ids=bool
+    "camera_preview", [None, quarters(), jpeg(quarters(), {POSITION: {1: "N", 2: (48.0, 51.0, 30.0)}})], ids=bool
 )
-def test_position_does_not_reach_the_result(embedded):
-    image = photo(dng(embedded=embedded, has_position=True))
+def test_position_does_not_reach_the_result(camera_preview):
+    image = photo(dng(camera_preview=camera_preview, has_position=True))
 
     assert (image.info, dict(image.getexif())) == ({}, {})
 
@@ -188,7 +188,7 @@ def test_unknown_camera_is_refused(data):
     assert caught.value.failure_code == FailureCode.CORRUPT_IMAGE
 
 
-@pytest.mark.parametrize("data", [dng()[:-3000], dng()[:-20], dng(embedded=jpeg(quarters())[:-20])], ids=len)
+@pytest.mark.parametrize("data", [dng()[:-3000], dng()[:-20], dng(camera_preview=jpeg(quarters())[:-20])], ids=len)
 def test_half_a_picture_is_refused(data):
     with pytest.raises(PictureRefused, match="Send the whole file") as caught:
         picture(data, LIMITS)
@@ -196,8 +196,8 @@ def test_half_a_picture_is_refused(data):
 
 
 @pytest.mark.parametrize("function", [measure, picture])
-@pytest.mark.parametrize("embedded", [None, quarters()])
-def test_too_many_pixels_are_refused(function, embedded):
+@pytest.mark.parametrize("camera_preview", [None, quarters()])
+def test_too_many_pixels_are_refused(function, camera_preview):
     with pytest.raises(PictureRefused, match="96 × 64") as caught:
-        function(dng(embedded=embedded), Limits(pixels=96 * 64 - 1))
+        function(dng(camera_preview=camera_preview), Limits(pixels=96 * 64 - 1))
     assert caught.value.failure_code == FailureCode.LIMIT_EXCEEDED

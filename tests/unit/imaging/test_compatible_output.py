@@ -13,7 +13,7 @@ from tests.support.files.credited_files import exif, saved
 from tests.support.files.pictures import jpeg_segment, photo
 from worker.imaging.rendering import render
 from worker.imaging.reuse import bare_original
-from worker.imaging.svg.embedded_metadata import without_metadata
+from worker.imaging.svg.picture_metadata import without_metadata
 from worker.pool.files import Files
 
 PHOTO = photo(64, 64)

@@ -21,8 +21,8 @@ FILES = {
     "turned video": partial(video, size=SCENE.size, frames=[SCENE], rotation=90),
     "sensor": partial(dng, SCENE.size, scene=SCENE),
     "turned sensor": partial(dng, SCENE.size, scene=SCENE, orientation=6),
-    "embedded": partial(dng, SCENE.size, embedded=SCENE),
-    "turned embedded": partial(dng, SCENE.size, embedded=SCENE, orientation=6),
+    "camera_preview": partial(dng, SCENE.size, camera_preview=SCENE),
+    "turned camera_preview": partial(dng, SCENE.size, camera_preview=SCENE, orientation=6),
 }
 
 
@@ -47,6 +47,6 @@ def test_a_small_result_needs_a_quarter_of_the_pixels(name, steps):
 
 
 @pytest.mark.parametrize("steps", ["resize:50|effort:high", "crop:100x100+0+0|resize:10", "resize:40x40:fill:auto"])
-@pytest.mark.parametrize("name", ["video", "sensor", "embedded"])
+@pytest.mark.parametrize("name", ["video", "sensor", "camera_preview"])
 def test_steps_that_need_all_pixels_get_them(name, steps):
     assert opened(FILES[name](), steps)[1].image.size == SCENE.size

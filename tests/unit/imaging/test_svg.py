@@ -12,7 +12,7 @@ from PIL import Image, ImageChops
 
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
-from tests.support.files.svg_files import BLUE, RED, colours, embedded, svg
+from tests.support.files.svg_files import BLUE, RED, colours, inline, svg
 from tests.support.files.svg_files import drawn as drawn
 from tests.support.files.svg_files import rendered as rendered
 
@@ -71,7 +71,7 @@ def test_a_watermark_is_sharp(drawn):
         '<text y="9" font-family="sans-serif">Hi</text>',
         '<text y="9" style="font: 16px \'No Such\', serif">Hi</text>',
         '<style>text{font-family:Missing !important}</style><text y="9">Hi</text>',
-        embedded(svg('<text y="9" font-family="Arial">Hi</text>'), "image/svg+xml"),
+        inline(svg('<text y="9" font-family="Arial">Hi</text>'), "image/svg+xml"),
     ],
 )
 def test_text_in_a_missing_family_is_drawn(text, drawn):
@@ -82,7 +82,7 @@ def test_no_file_is_read_or_named(drawn, rendered, tmp_path):
     Image.new("RGB", (4, 4), "red").save(file := tmp_path / "private.png")
     image = f'<image width="20" height="10" xlink:href="{file}"/>'
     content = svg(
-        f'{image}{embedded(svg(image), "image/svg+xml")}<filter id="f"><feImage href="{file}"/></filter>'
+        f'{image}{inline(svg(image), "image/svg+xml")}<filter id="f"><feImage href="{file}"/></filter>'
         '<style>@import "private.css"; g{fill:u\\72l(/private);mask:image-set("private.png" 1x)}</style>'
         '<rect width="20" height="10" filter="url(#f)" stroke="url(private.svg#a)"/>'
     )
@@ -126,9 +126,9 @@ MORPHOLOGY = '<filter id="f"><feMorphology radius="9999"/></filter><rect width="
         pytest.param(USES, FailureCode.LIMIT_EXCEEDED, "each copy", id="use"),
         pytest.param("<g>" * 300 + "</g>" * 300, FailureCode.LIMIT_EXCEEDED, "nested", id="depth"),
         pytest.param(MORPHOLOGY, FailureCode.LIMIT_EXCEEDED, "radius", id="filter"),
-        pytest.param(embedded(huge_png()), FailureCode.LIMIT_EXCEEDED, "60000 × 60000", id="picture"),
-        pytest.param(embedded(b"no picture"), FailureCode.CORRUPT_IMAGE, "A picture in the SVG", id="no picture"),
-        pytest.param(embedded(half_a_jpeg()), FailureCode.CORRUPT_IMAGE, "cut off", id="cut picture"),
+        pytest.param(inline(huge_png()), FailureCode.LIMIT_EXCEEDED, "60000 × 60000", id="picture"),
+        pytest.param(inline(b"no picture"), FailureCode.CORRUPT_IMAGE, "A picture in the SVG", id="no picture"),
+        pytest.param(inline(half_a_jpeg()), FailureCode.CORRUPT_IMAGE, "cut off", id="cut picture"),
         pytest.param('<g><path d="M0', FailureCode.CORRUPT_IMAGE, "cut off", id="cut"),
     ],
 )

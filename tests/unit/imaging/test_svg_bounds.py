@@ -15,7 +15,7 @@ from tests.support.files.svg_files import (
     BLUE,
     RED,
     colours,
-    embedded,
+    inline,
     svg,
 )
 from tests.support.files.svg_files import drawn as drawn
@@ -63,9 +63,9 @@ def test_a_large_drawing_is_drawn_small(size, steps, result, drawn):
     assert (image.size, image.getpixel((4, 4))) == (result, RED)
 
 
-def test_a_large_drawing_is_cleaned_embedded_and_a_watermark(drawn, rendered):
+def test_a_large_drawing_is_cleaned_inline_and_a_watermark(drawn, rendered):
     assert b"29700" in rendered(large(*A4), "format:svg")
-    assert RED in colours(drawn(svg(embedded(large(*A4), "image/svg+xml")), "resize:40"))
+    assert RED in colours(drawn(svg(inline(large(*A4), "image/svg+xml")), "resize:40"))
     assert RED in colours(drawn(svg(""), f"resize:40|watermark:{uuid4()}:center:0.5", large(*A4)))
 
 

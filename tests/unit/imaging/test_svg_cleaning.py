@@ -139,7 +139,7 @@ def look(content):
         *((kind, {"frames": frames}) for kind in ("PNG", "WEBP", "GIF") for frames in (1, 3)),
     ],
 )
-def test_an_embedded_picture_loses_its_metadata_and_keeps_its_look(kind, options):
+def test_an_inline_picture_loses_its_metadata_and_keeps_its_look(kind, options):
     original = photo(kind, **options)
 
     assert original.count(b"SECRET") > 1
@@ -262,7 +262,7 @@ def test_nothing_that_runs_or_loads_survives():
     for _ in range(300):
         try:
             text = clean(f"{random_element(chance, 2)}<foreignObject>{random_element(chance, 3)}</foreignObject>")
-        except UnsupportedMedia:  # an embedded file that is no picture
+        except UnsupportedMedia:  # an inline file that is no picture
             refused += 1
             continue
 

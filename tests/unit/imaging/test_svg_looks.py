@@ -1,4 +1,4 @@
-"""An SVG's CSS, colours, HTML and embedded pictures are drawn as in a browser, or the drawing is refused."""
+"""An SVG's CSS, colours, HTML and inline pictures are drawn as in a browser, or the drawing is refused."""
 
 import base64
 import io
@@ -112,25 +112,25 @@ def test_a_small_crop_keeps_deeply_nested_layers(drawn):
     assert drawn(body, "crop:10x10+100+60").getcolors() == [(100, RED)]
 
 
-def embedded(image, kind, **options):
+def inline(image, kind, **options):
     file = io.BytesIO()
     image.save(file, kind, **options)
     address = f"data:image/{kind};base64,{base64.b64encode(file.getvalue()).decode()}"
     return f'<image width="120" height="80" preserveAspectRatio="none" href="{address}"/>'
 
 
-def test_an_embedded_cmyk_jpeg(drawn):
-    assert drawn(embedded(Image.new("CMYK", (24, 16)), "jpeg")).getcolors() == [(120 * 80, WHITE)]
+def test_an_inline_cmyk_jpeg(drawn):
+    assert drawn(inline(Image.new("CMYK", (24, 16)), "jpeg")).getcolors() == [(120 * 80, WHITE)]
 
 
 @pytest.mark.parametrize("kind", ["jpeg", "png"])
-def test_an_embedded_picture_is_upright(kind, drawn):
+def test_an_inline_picture_is_upright(kind, drawn):
     photo = Image.new("RGB", (64, 64), "blue")
     exif = Image.Exif()
     photo.paste("red", (0, 0, 64, 32))
     exif[0x0112] = 6
 
-    image = drawn(embedded(photo, kind, exif=exif))
+    image = drawn(inline(photo, kind, exif=exif))
 
     assert (*image.getpixel((10, 10)), *image.getpixel((110, 70))) == pytest.approx((*BLUE, *RED), abs=4)
 

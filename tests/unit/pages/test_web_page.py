@@ -55,7 +55,7 @@ async def test_the_page_knows_where_to_log_in() -> None:
         page = await world.http.get("/")
 
     assert told(page) == {
-        "embedded": False,
+        "is_standalone": False,
         "has_keys": False,
         "example_url": None,
         "issuer": 'https://login.example.com/a"b/realms/ImageProcessor',
@@ -69,11 +69,11 @@ async def test_the_page_knows_where_to_log_in() -> None:
     }
 
 
-async def test_the_embedded_issuer_is_at_the_pages_own_address() -> None:
+async def test_the_standalone_issuer_is_at_the_pages_own_address() -> None:
     async with running(mode="embedded", keycloak_url="http://localhost:3000") as world:
         page = await world.http.get("/", headers={"Host": "127.0.0.1:3000"})
 
-    assert told(page) | {"embedded": True, "issuer": "/realms/ImageProcessor"} == told(page)
+    assert told(page) | {"is_standalone": True, "issuer": "/realms/ImageProcessor"} == told(page)
 
 
 async def test_a_browser_loads_nothing_from_elsewhere_and_runs_nothing_inline() -> None:

@@ -16,7 +16,7 @@ from common.formats import Size
 from common.formats.bmp import BmpHeader
 from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
-from worker.imaging.decoding.embedded_profiles import profile_for
+from worker.imaging.decoding.file_profiles import profile_for
 from worker.imaging.decoding.picture import Frame, still
 
 _PIXELS_AT = 10

@@ -1,6 +1,6 @@
 """Decodes a camera's raw file with rawpy (LibRaw).
 
-It takes the embedded picture if that is large enough, else the sensor's data.
+It takes the camera preview if that is large enough, else the sensor's data.
 
 The library is an extra, so only `load` and the functions import it. Source: LibRaw's "Data structures" (`flip`,
 `pixel_aspect`). A DNG's default crop is ignored, so edges that other programs hide may show.
@@ -51,7 +51,7 @@ _UNKNOWN = (
 
 @dataclass(frozen=True, slots=True)
 class _Source:
-    """The embedded picture or the sensor's data.
+    """The camera preview or the sensor's data.
 
     `size` is the whole picture's before it is turned. `decode` takes an orientation and the resize that follows, and
     returns the upright picture, which may be smaller.
@@ -98,10 +98,10 @@ def _open_source(data: bytes, limits: Limits) -> Iterator[_Source]:
     try:
         with damage_is_refused(), rawpy.RawPy() as raw:
             raw.open_buffer(io.BytesIO(data))  # `imread` would import a module
-            embedded = _embedded(raw, limits)
-            source = _sensor(raw, data, embedded, limits)
-            if embedded and 2 * max(embedded.size) >= max(source.size):
-                source = _oriented(embedded, source)
+            preview = _camera_preview(raw, limits)
+            source = _sensor(raw, data, preview, limits)
+            if preview and 2 * max(preview.size) >= max(source.size):
+                source = _oriented(preview, source)
             _check_size(source.size, limits)
             yield source
     except rawpy.LibRawUnsufficientMemoryError as error:
@@ -122,13 +122,13 @@ def _check_size(size: Size, limits: Limits) -> None:
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
 
 
-def _sensor(raw: RawPy, data: bytes, embedded: _Source | None, limits: Limits) -> _Source:
+def _sensor(raw: RawPy, data: bytes, preview: _Source | None, limits: Limits) -> _Source:
     width, height = raw.sizes.width, raw.sizes.height
     aspect = raw.sizes.pixel_aspect
     size = (width, int(height / aspect + 0.5)) if 0 < aspect < 1 else (int(width * max(1, aspect) + 0.5), height)
 
     def decode(orientation: int, resize: Resize | None) -> Image.Image:
-        level = _embedded_level(embedded, size) if embedded else None
+        level = _camera_preview_level(preview, size) if preview else None
         apply_gain_maps(raw, data, limits)
         is_halved = aspect == 1 and reduction_before(resize, upright(size, orientation)) > 1
         image = _develop(raw, size, _exposure_for(raw, level) if level else None, is_halved=is_halved)
@@ -137,10 +137,10 @@ def _sensor(raw: RawPy, data: bytes, embedded: _Source | None, limits: Limits) -
     return _Source(size, _ORIENTATIONS.get(raw.sizes.flip, 1), decode)
 
 
-def _embedded_level(embedded: _Source, size: Size) -> float | None:
-    """Returns the mean level of the camera's own picture, or None if it is damaged or blank."""
+def _camera_preview_level(preview: _Source, size: Size) -> float | None:
+    """Returns the mean level of the camera preview, or None if it is damaged or blank."""
     with suppress(PictureRefused), damage_is_refused():
-        image = embedded.decode(1, None)
+        image = preview.decode(1, None)
         # Cutting it to the sensor's shape removes a thumbnail's black bars.
         shape = _SAMPLE_SIDE, max(1, _SAMPLE_SIDE * min(size) // max(size))
         level = _mean_level(ImageOps.fit(image, shape if image.width >= image.height else shape[::-1]))
@@ -196,13 +196,13 @@ def _from_array(pixels: NDArray[Any]) -> Image.Image:
     return image if image.mode == "RGB" else image.convert("RGB")
 
 
-def _embedded(raw: RawPy, limits: Limits) -> _Source | None:
-    """Returns the camera's own picture, if it is readable."""
+def _camera_preview(raw: RawPy, limits: Limits) -> _Source | None:
+    """Returns the camera preview, if it is readable."""
     import rawpy
 
     try:
         content = raw.extract_thumb().data
-        return _embedded_jpeg(content, limits) if isinstance(content, bytes) else _embedded_bitmap(content)
+        return _camera_preview_jpeg(content, limits) if isinstance(content, bytes) else _camera_preview_bitmap(content)
     except rawpy.LibRawNonFatalError, NotImplementedError, UnsupportedMedia:
         return None
 
@@ -214,7 +214,7 @@ def _oriented(found: _Source, sensor: _Source) -> _Source:
     return found if sensor.orientation == 1 else replace(found, orientation=sensor.orientation)
 
 
-def _embedded_jpeg(data: bytes, limits: Limits) -> _Source:
+def _camera_preview_jpeg(data: bytes, limits: Limits) -> _Source:
     header = read_jpeg(FileBytes(Format.JPEG, data, limits))
 
     def decode(orientation: int, resize: Resize | None) -> Image.Image:
@@ -225,6 +225,6 @@ def _embedded_jpeg(data: bytes, limits: Limits) -> _Source:
     return _Source(header.size, header.orientation, decode)
 
 
-def _embedded_bitmap(pixels: NDArray[Any]) -> _Source:
+def _camera_preview_bitmap(pixels: NDArray[Any]) -> _Source:
     size = pixels.shape[1], pixels.shape[0]
     return _Source(size, 1, lambda orientation, _: turned_upright(_from_array(pixels), orientation))

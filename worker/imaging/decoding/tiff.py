@@ -27,8 +27,8 @@ from common.formats.tiff import TiffHeader
 from worker.imaging.decoding.colour import Profile, to_target
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
 from worker.imaging.decoding.deep import deep_profile
-from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.fax import decode_fax
+from worker.imaging.decoding.file_profiles import profile_for
 from worker.imaging.decoding.jpeg_drawing import check_whole_jpeg
 from worker.imaging.decoding.picture import Frame, divided, still, stored_resize
 from worker.imaging.decoding.tiff_channels import fields_as_gray, from_gray

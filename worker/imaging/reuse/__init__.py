@@ -17,7 +17,7 @@ from common.formats.png import PngHeader
 from common.formats.webp import WebpHeader
 from worker.imaging.decoding.colour import profile_in
 from worker.imaging.decoding.damage import Damaged
-from worker.imaging.decoding.embedded_profiles import embedded_profile
+from worker.imaging.decoding.file_profiles import file_profile
 from worker.imaging.metadata.credit import Credit
 from worker.imaging.metadata.write_credit import with_credit
 from worker.imaging.reuse.avif import bare_avif
@@ -54,7 +54,7 @@ def bare_original(data: bytes, header: Header, image: Image.Image, credit: Credi
     """
     try:
         require(header.frames == 1 and header.orientation == 1 and image.size == header.size)
-        require(profile_in(embedded_profile(data, header)) is None)
+        require(profile_in(file_profile(data, header)) is None)
         match header:
             case JpegHeader():
                 bare = bare_jpeg(data, header)

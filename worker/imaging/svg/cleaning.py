@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 from common.formats import Limits
 from worker.imaging.svg.allowlist import ANIMATIONS, ATTRIBUTES, ELEMENTS, EMPTY_HTML, HTML_WITHOUT_TEXT
 from worker.imaging.svg.document import HTML, NAMESPACES, keep_children, read_document
-from worker.imaging.svg.embedded_metadata import without_metadata
+from worker.imaging.svg.picture_metadata import without_metadata
 from worker.imaging.svg.references import NOWHERE
 
 _IN_TEXT = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "\r": "&#13;"}

@@ -16,8 +16,8 @@ Token = Any
 _MAX_STEPS = 10_000_000
 _STEPS_A_CHARACTER = 3
 _MAX_DEPTH = 32
-# Embedded fonts are most of many style sheets, and aren't used.
-_EMBEDDED = re.compile(r"""url\(\s*+(?:"data:[^"]*+"|'data:[^']*+'|data:[^()]*+)\s*+\)""", re.IGNORECASE)
+# Inline fonts are most of many style sheets, and aren't used.
+_DATA_URL = re.compile(r"""url\(\s*+(?:"data:[^"]*+"|'data:[^']*+'|data:[^()]*+)\s*+\)""", re.IGNORECASE)
 
 
 class Unsupported(Exception):
@@ -63,7 +63,7 @@ def tokens_of(css: str, work: Work) -> list[Token]:
 
     Raises TooLarge if the text is too long or too deeply nested.
     """
-    css = _EMBEDDED.sub("url(data:)", css)
+    css = _DATA_URL.sub("url(data:)", css)
     work.spend(20 + len(css) * _STEPS_A_CHARACTER)
     try:
         tokens: list[Token] = tinycss2.parse_component_value_list(css, skip_comments=True)

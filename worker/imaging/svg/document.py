@@ -17,9 +17,9 @@ from worker.imaging.decoding import decode
 from worker.imaging.svg.references import without_references
 
 Rewrite = Callable[[Element], bytes]
-"""Turns the tree of an embedded SVG into the file that takes its place."""
+"""Turns the tree of an inline SVG into the file that takes its place."""
 RewritePicture = Callable[[bytes, Header], bytes]
-"""Turns an embedded JPEG, PNG, GIF or WebP into the file of the same format that takes its place."""
+"""Turns an inline JPEG, PNG, GIF or WebP into the file of the same format that takes its place."""
 
 NAMESPACE = "http://www.w3.org/2000/svg"
 XHTML = "http://www.w3.org/1999/xhtml"
@@ -36,7 +36,7 @@ _XLINK = "http://www.w3.org/1999/xlink"
 _XML = "http://www.w3.org/XML/1998/namespace"
 MAX_ELEMENTS = 200_000
 _MAX_DEPTH = 200
-_MAX_EMBEDDING = 3
+_MAX_INLINE_LEVELS = 3
 # Entities may add this many characters to a file.
 _MAX_EXPANSION = 1_000_000
 _DECLARED_ENCODING = re.compile(rb"""\s*<\?xml[^>]*encoding\s*=\s*["']([\w.-]+)""")
@@ -100,9 +100,9 @@ class _Reader:
         self._level = 0
 
     def read(self, data: bytes) -> Element:
-        if self._level > _MAX_EMBEDDING:
+        if self._level > _MAX_INLINE_LEVELS:
             raise TooLarge(
-                f"The SVG has other SVGs in it, more than {_MAX_EMBEDDING} levels deep. Merge them into one."
+                f"The SVG has other SVGs in it, more than {_MAX_INLINE_LEVELS} levels deep. Merge them into one."
             )
         root = parsed(data)
         if root.tag != "svg":
@@ -129,7 +129,7 @@ class _Reader:
             del element[:]
 
     def _css(self, css: str) -> str:
-        return without_references(css, self._embedded_in_css)
+        return without_references(css, self._inline_in_css)
 
     def _check_target(self, element: Element) -> None:
         targets = {name: element.attrib.pop(name, "").strip() for name in ("href", "src")}
@@ -138,20 +138,18 @@ class _Reader:
         if target.startswith("#") and element.tag not in ("image", "html:img"):
             element.set(name, target)
         elif element.tag in ("image", "feImage", "html:img") and (content := _content_of(target)):
-            element.set(name, self._embedded(content, target))
+            element.set(name, self._inline(content, target))
         elif element.tag == "html:a" and target:
             element.set(name, "#")  # so that it still looks like a link
 
-    def _embedded_in_css(self, url: str) -> str | None:
+    def _inline_in_css(self, url: str) -> str | None:
         """Returns the new URL of a file in CSS, or None unless it is a picture or a font that browsers read."""
         content = _content_of(url)
         if font := _FONTS.get(content[:4]):
             return f"data:font/{font};base64,{base64.b64encode(content).decode()}"
-        return (
-            self._embedded(content, url) if (kind := sniff(content[:SNIFFED_BYTES])) and not kind.needs_extra else None
-        )
+        return self._inline(content, url) if (kind := sniff(content[:SNIFFED_BYTES])) and not kind.needs_extra else None
 
-    def _embedded(self, content: bytes, url: str) -> str:
+    def _inline(self, content: bytes, url: str) -> str:
         """Returns the picture's new URL.
 
         resvg would decode a picture of any size, and leave out one that it can't read.

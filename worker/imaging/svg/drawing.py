@@ -54,7 +54,7 @@ class Drawing:
 
     def __init__(self, data: bytes, size: Size, limits: Limits) -> None:
         lettering = _Lettering()
-        root = read_document(data, limits, lambda embedded: _for_resvg(embedded, limits, lettering).encode())
+        root = read_document(data, limits, lambda inline: _for_resvg(inline, limits, lettering).encode())
         self._size = size
         self._max_pixels = limits.pixels
         scale = _set_size(root, size)

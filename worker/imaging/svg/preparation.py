@@ -52,7 +52,7 @@ def _viewports(root: Element) -> tuple[Viewport, Viewport]:
 
 
 def _in_upright_srgb(url: str, limits: Limits) -> str:
-    """Converts an embedded picture that resvg would draw wrongly: it knows no CMYK, colour profile or orientation.
+    """Converts an inline picture that resvg would draw wrongly: it knows no CMYK, colour profile or orientation.
 
     Takes a `data:` URL that `read_document` has checked. Returns one with a still picture of the same format.
     """

@@ -13,7 +13,7 @@ from tinycss2.serializer import serialize_string_value
 
 from common.errors import TooLarge, UnsupportedMedia
 
-Embed = Callable[[str], str | None]
+Inline = Callable[[str], str | None]
 """Returns the `data:` URL that takes the place of the given URL, or None if it can't stay."""
 
 NOWHERE = "url(#no-such-file)"
@@ -36,10 +36,10 @@ _ESCAPE = re.compile(r"\\.")
 _MARKUP = {r"\&": r"\26 ", r"\<": r"\3c ", r"\>": r"\3e "}
 
 
-def without_references(css: str, embed: Embed) -> str:
+def without_references(css: str, inline: Inline) -> str:
     """Returns the CSS without comments and imports.
 
-    Its URLs are fragments, or come from `embed`.
+    Its URLs are fragments, or come from `inline`.
 
     Raises TooLarge or UnsupportedMedia.
     """
@@ -53,8 +53,8 @@ def without_references(css: str, embed: Embed) -> str:
         payloads[number] = payload[0]
         return number
 
-    def embed_whole(url: str) -> str | None:
-        return embed(_PAYLOAD_NUMBER.sub(lambda number: payloads.pop(number[0], ""), url))
+    def inline_whole(url: str) -> str | None:
+        return inline(_PAYLOAD_NUMBER.sub(lambda number: payloads.pop(number[0], ""), url))
 
     css = _PAYLOAD.sub(set_aside, css)
     if len(css) > _MAX_CHARACTERS:
@@ -65,11 +65,11 @@ def without_references(css: str, embed: Embed) -> str:
         raise UnsupportedMedia(
             "The SVG's CSS has a number or a name that can't be read. Export the SVG again."
         ) from error
-    text = tinycss2.serialize(_filtered(tokens, embed_whole, 0))
+    text = tinycss2.serialize(_filtered(tokens, inline_whole, 0))
     return _NOT_IN_XML.sub("\ufffd", _ESCAPE.sub(lambda escape: _MARKUP.get(escape[0], escape[0]), text))
 
 
-def _filtered(tokens: list[Any], embed: Embed, depth: int) -> Iterator[Any]:
+def _filtered(tokens: list[Any], inline: Inline, depth: int) -> Iterator[Any]:
     if depth > _MAX_DEPTH:
         raise TooLarge(f"The SVG's CSS is nested more than {_MAX_DEPTH} levels deep. Simplify it.")
     rule = ""
@@ -81,12 +81,12 @@ def _filtered(tokens: list[Any], embed: Embed, depth: int) -> Iterator[Any]:
         elif token.type == "url" or (token.type == "function" and token.lower_name in ("url", *_LOADING)):
             url = _url_of(token)
             # A namespace's URL is only a name.
-            yield URLToken(0, 0, url, _quoted(url) if rule == "namespace" else _reference(url, embed))
+            yield URLToken(0, 0, url, _quoted(url) if rule == "namespace" else _reference(url, inline))
         else:
             if token.type == "function":
-                token.arguments = list(_filtered(token.arguments, embed, depth + 1))
+                token.arguments = list(_filtered(token.arguments, inline, depth + 1))
             elif token.type.endswith(" block"):
-                token.content = list(_filtered(token.content, embed, depth + 1))
+                token.content = list(_filtered(token.content, inline, depth + 1))
             yield token
         if token.type == "{} block" or (token.type == "literal" and token.value == ";"):
             rule = ""
@@ -100,11 +100,11 @@ def _url_of(token: Any) -> str:
     )
 
 
-def _reference(url: str, embed: Embed) -> str:
+def _reference(url: str, inline: Inline) -> str:
     if url.startswith("#"):
         return f"url({url if _PLAIN.fullmatch(url) else _quoted(url)})"
-    embedded = embed(_NOT_IN_XML.sub("\ufffd", url))
-    return f"url({embedded})" if embedded else NOWHERE
+    data_url = inline(_NOT_IN_XML.sub("\ufffd", url))
+    return f"url({data_url})" if data_url else NOWHERE
 
 
 def _quoted(text: str) -> str:

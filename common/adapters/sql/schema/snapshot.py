@@ -1,4 +1,4 @@
-"""Takes and reads a *snapshot*: the embedded mode's database at one moment, in a SQLite file of its own.
+"""Takes and reads a *snapshot*: the one-process mode's database at one moment, in a SQLite file of its own.
 
 `backup` and `transfer` work on a snapshot, so that the rows don't change under them. All calls block.
 """

@@ -22,10 +22,10 @@ _LONGEST_PROFILE = 4 << 20
 
 def profile_for(data: bytes, header: Header, processing: Processing) -> Profile | None:
     """Returns the profile that converts the file's colours for the processing, or None if they need no conversion."""
-    return profile_in(embedded_profile(data, header), to_p3=processing.keeps_gamut)
+    return profile_in(file_profile(data, header), to_p3=processing.keeps_gamut)
 
 
-def embedded_profile(data: bytes, header: Header) -> bytes | None:
+def file_profile(data: bytes, header: Header) -> bytes | None:
     """Returns the file's own profile, or one for the colour space that the file names."""
     match header:
         case JpegHeader():
@@ -41,7 +41,7 @@ def embedded_profile(data: bytes, header: Header) -> bytes | None:
         case TiffHeader():
             return header.directory.content(tiff.PROFILE, _LONGEST_PROFILE)
         case IcoHeader() if isinstance(header.picture, PngHeader):
-            return embedded_profile(data[slice(*header.extent)], header.picture)
+            return file_profile(data[slice(*header.extent)], header.picture)
         case _:
             return None
 

@@ -1,4 +1,4 @@
-"""`hide --file` uploads no picture or video that is embedded in the edited file."""
+"""`hide --file` uploads no picture or video that is stored inside the edited file."""
 
 import hashlib
 import struct
@@ -90,7 +90,7 @@ CARRIERS = {
 
 
 @pytest.mark.parametrize("name", CARRIERS)
-async def test_what_is_embedded_goes_and_the_picture_looks_the_same(edited, name):
+async def test_extra_pictures_go_and_the_picture_looks_the_same(edited, name):
     edit = edited(CARRIERS[name])
 
     copy = await edit.redact(None, IMAGE)

@@ -1,4 +1,4 @@
-"""How the embedded mode sets up its process."""
+"""How the standalone mode sets up its process."""
 
 import asyncio
 from pathlib import Path
@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from cli.one_process.settings import embedded_settings
+from cli.one_process.settings import standalone_settings
 from cli.server.gateway import GIL_SWITCH_SECONDS
 from cli.server.standalone import run_standalone
 from tests.support.servers.databases import sqlite_database
@@ -18,6 +18,6 @@ async def test_threads_delay_the_event_loop_no_longer_than_in_a_gateway(tmp_path
     sqlite_database(tmp_path)
 
     with patch("sys.setswitchinterval") as set_interval:
-        await run_standalone(embedded_settings(free_port(), tmp_path), [], tmp_path, None, asyncio.Event(), once=True)
+        await run_standalone(standalone_settings(free_port(), tmp_path), [], tmp_path, None, asyncio.Event(), once=True)
 
     set_interval.assert_called_once_with(GIL_SWITCH_SECONDS)

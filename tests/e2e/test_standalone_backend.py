@@ -1,4 +1,4 @@
-"""A backend rehearses production in the embedded mode."""
+"""A backend rehearses production in the standalone mode."""
 
 from contextlib import closing
 from pathlib import Path

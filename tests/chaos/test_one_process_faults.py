@@ -15,7 +15,7 @@ import httpx
 import pytest
 from minio import Minio
 
-from tests.support.chaos.embedded import Embedded
+from tests.support.chaos.one_process import OneProcess
 from tests.support.chaos.proxy import Proxy
 from tests.support.chaos.servers import Server, Servers
 from tests.support.polling import wait_until
@@ -34,33 +34,35 @@ QUICK = {"DISPATCH_INTERVAL_SECONDS": "0.2", "WORKER_PROCESSES": "1", "LEASE_SEC
 
 
 @contextmanager
-def serving(folder: Path, environment: dict[str, str], objects: Callable[[], int] | None = None) -> Iterator[Embedded]:
+def serving(
+    folder: Path, environment: dict[str, str], objects: Callable[[], int] | None = None
+) -> Iterator[OneProcess]:
     with closing(ForkedServer(folder, environment)) as stack, receiving() as webhook:
         stack.start()
-        embedded = Embedded(stack, objects)
-        embedded.subscribe(*webhook)
-        yield embedded
+        one_process = OneProcess(stack, objects)
+        one_process.subscribe(*webhook)
+        yield one_process
 
 
 @pytest.fixture
-def embedded(tmp_path: Path) -> Iterator[Embedded]:
-    with serving(tmp_path, QUICK) as embedded:
-        yield embedded
+def one_process(tmp_path: Path) -> Iterator[OneProcess]:
+    with serving(tmp_path, QUICK) as one_process:
+        yield one_process
 
 
-def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) -> None:
-    stack = embedded.stack
+def test_killed_again_and_again_in_the_middle_of_its_work(one_process: OneProcess) -> None:
+    stack = one_process.stack
     for _ in range(2):
         for _ in range(3):
-            embedded.accept(SLOW)
-        wait_until(embedded.is_at_work, "work to begin")
+            one_process.accept(SLOW)
+        wait_until(one_process.is_at_work, "work to begin")
 
         # when, with uploads under way
         with ThreadPoolExecutor() as clients:
-            sent = [clients.submit(embedded.upload) for _ in range(2)]
+            sent = [clients.submit(one_process.upload) for _ in range(2)]
             wait(sent, return_when=FIRST_COMPLETED)
             stack.kill()
-        embedded.accepted += [
+        one_process.accepted += [
             upload.result().json()["id"]
             for upload in sent
             if not upload.exception() and upload.result().status_code == 202
@@ -68,10 +70,10 @@ def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) ->
         stack.start()
 
     # then: uploads without a response may be there or not, but whole
-    there = embedded.images()
-    assert set(embedded.accepted) <= {image["id"] for image in there}
-    embedded.accepted = [image["id"] for image in there]
-    embedded.audit()
+    there = one_process.images()
+    assert set(one_process.accepted) <= {image["id"] for image in there}
+    one_process.accepted = [image["id"] for image in there]
+    one_process.audit()
 
 
 # `flip` ends the whole service, as a picture does for which the machine has too little memory. The sandbox would forbid
@@ -103,17 +105,17 @@ def test_a_picture_that_takes_the_service_down_each_time_harms_no_other(tmp_path
     ends: dict[str, str] = {}
     try:
         stack.start()
-        embedded = Embedded(stack)
+        one_process = OneProcess(stack)
         for _ in range(2):
-            embedded.accept(SLOW)
-        embedded.accept("flip")
+            one_process.accept(SLOW)
+        one_process.accept("flip")
 
         # when
         for _ in range(6):
             assert stack.gateway is not None
             (tmp_path / "go").touch()
             stack.gateway.wait()
-            with closing(sqlite3.connect(embedded.data / "images.db")) as rows:
+            with closing(sqlite3.connect(one_process.data / "images.db")) as rows:
                 statuses = f"SELECT processing, group_concat(DISTINCT {STATUS}) FROM renditions GROUP BY 1"  # noqa: S608
                 ends = dict(rows.execute(statuses))
             if ends[SLOW] == "completed":
@@ -137,10 +139,10 @@ def small_disk(place: Path) -> Iterator[None]:
 
 
 @pytest.fixture
-def on_a_small_disk(tmp_path: Path) -> Iterator[Embedded]:
+def on_a_small_disk(tmp_path: Path) -> Iterator[OneProcess]:
     # Where the disk was too full even for writing down that an attempt had ended, its lease has to.
-    with small_disk(tmp_path / "data"), serving(tmp_path, QUICK | {"LEASE_SECONDS": "3"}) as embedded:
-        yield embedded
+    with small_disk(tmp_path / "data"), serving(tmp_path, QUICK | {"LEASE_SECONDS": "3"}) as one_process:
+        yield one_process
 
 
 def fill(disk: Path) -> Path:
@@ -172,30 +174,30 @@ def assert_refused(response: httpx.Response) -> None:
 
 
 def test_a_full_disk_refuses_uploads_and_finishes_what_was_accepted_when_there_is_room(
-    on_a_small_disk: Embedded,
+    on_a_small_disk: OneProcess,
 ) -> None:
-    embedded = on_a_small_disk
-    stack = embedded.stack
+    one_process = on_a_small_disk
+    stack = one_process.stack
     # given images that wait for their turn, and a key whose first use will find no room to be noted
     admin = stack.as_user("admin-user")
     for _ in range(3):
-        embedded.accept()
+        one_process.accept()
 
     # when
-    filler = fill(embedded.data)
+    filler = fill(one_process.data)
 
     # then
-    before = embedded.uploads()
+    before = one_process.uploads()
     for _ in range(3):
-        assert_refused(embedded.upload())
-    assert embedded.uploads() == before
+        assert_refused(one_process.upload())
+    assert one_process.uploads() == before
     # the worker may be trying just now
-    wait_until(lambda: not embedded.half_written(), "half-written files to be removed")
+    wait_until(lambda: not one_process.half_written(), "half-written files to be removed")
     ready = stack.http.get("/health/ready")
     assert (ready.status_code, ready.json()["checks"]["object_store"]) == (503, "full"), ready.text
     # reads go on
-    assert stack.http.get(f"/api/v1/images/{embedded.accepted[0]}", headers=stack.as_user()).status_code == 200
-    assert stack.http.get(f"/api/v1/images/{embedded.accepted[0]}", headers=admin).status_code == 200
+    assert stack.http.get(f"/api/v1/images/{one_process.accepted[0]}", headers=stack.as_user()).status_code == 200
+    assert stack.http.get(f"/api/v1/images/{one_process.accepted[0]}", headers=admin).status_code == 200
     assert stack.gateway is not None
     assert stack.gateway.is_running()
 
@@ -206,33 +208,33 @@ def test_a_full_disk_refuses_uploads_and_finishes_what_was_accepted_when_there_i
     try:
         wait_until(lambda: stack.http.get("/health/ready").status_code == 200, "room to be seen")
     except AssertionError as error:
-        error.add_note(f"{stack.http.get('/health/ready').text}\n{shutil.disk_usage(embedded.data)}\n{stack.log()}")
+        error.add_note(f"{stack.http.get('/health/ready').text}\n{shutil.disk_usage(one_process.data)}\n{stack.log()}")
         raise
-    embedded.accept()
-    embedded.audit()
+    one_process.accept()
+    one_process.audit()
 
 
 def test_a_start_on_a_full_disk_serves_what_is_there_and_finishes_the_rest_later(tmp_path: Path) -> None:
     # This start can't write that the jobs are due, so their time has to come.
     soon_due = {"LEASE_SECONDS": "3", "STALE_SECONDS": "3"}
-    with small_disk(tmp_path / "data"), serving(tmp_path, QUICK | soon_due) as embedded:
+    with small_disk(tmp_path / "data"), serving(tmp_path, QUICK | soon_due) as one_process:
         for _ in range(3):
-            embedded.accept(SLOW)
+            one_process.accept(SLOW)
 
         # when
-        embedded.stack.kill()
-        filler = fill(embedded.data)
-        embedded.stack.start()
+        one_process.stack.kill()
+        filler = fill(one_process.data)
+        one_process.stack.start()
 
         # then
-        assert {image["id"] for image in embedded.images()} == set(embedded.accepted)
-        assert_refused(embedded.upload())
+        assert {image["id"] for image in one_process.images()} == set(one_process.accepted)
+        assert_refused(one_process.upload())
         filler.unlink()
-        embedded.audit()
+        one_process.audit()
 
 
 @contextmanager
-def with_a_bucket(folder: Path, minio: Server, environment: dict[str, str]) -> Iterator[tuple[Embedded, Proxy]]:
+def with_a_bucket(folder: Path, minio: Server, environment: dict[str, str]) -> Iterator[tuple[OneProcess, Proxy]]:
     """Yields `serve`, and the proxy through which it reaches a bucket of its own."""
     store = Minio(minio.url, "minioadmin", "minioadmin", secure=False)
     bucket = f"serve-{uuid4().hex}"
@@ -241,25 +243,25 @@ def with_a_bucket(folder: Path, minio: Server, environment: dict[str, str]) -> I
         storage = {"STORAGE_TYPE": "s3", "MINIO_ENDPOINT": f"127.0.0.1:{proxy.port}", "S3_BUCKET_NAME": bucket}
         with serving(
             folder, environment | storage, lambda: len([*store.list_objects(bucket, recursive=True)])
-        ) as embedded:
-            yield embedded, proxy
+        ) as one_process:
+            yield one_process, proxy
 
 
 def test_an_unavailable_bucket_refuses_uploads_and_fails_no_picture(tmp_path: Path, servers: Servers) -> None:
     # given pictures with one attempt, so that none may be spent on the outage
     short = {"MAX_ATTEMPTS": "1", "SERVICE_TIMEOUT_SECONDS": "2"}
-    with with_a_bucket(tmp_path, servers.minio, QUICK | short) as (embedded, proxy):
-        stack = embedded.stack
+    with with_a_bucket(tmp_path, servers.minio, QUICK | short) as (one_process, proxy):
+        stack = one_process.stack
         for _ in range(3):
-            embedded.accept(SLOW)
+            one_process.accept(SLOW)
 
         # when the bucket is silent, and then refuses connections
         for outage in (proxy.freeze, proxy.cut):
             outage()
 
             # then
-            assert_refused(embedded.upload())
-        wait_until(lambda: outages(embedded) > 0, "an attempt to end for the outage")
+            assert_refused(one_process.upload())
+        wait_until(lambda: outages(one_process) > 0, "an attempt to end for the outage")
 
         # when the server has to start during the outage
         stack.kill()
@@ -268,7 +270,7 @@ def test_an_unavailable_bucket_refuses_uploads_and_fails_no_picture(tmp_path: Pa
         # then
         ready = stack.http.get("/health/ready")
         assert (ready.status_code, ready.json()["checks"]["object_store"]) == (503, "unavailable"), ready.text
-        statuses = {image["status"] for image in embedded.images()}
+        statuses = {image["status"] for image in one_process.images()}
         assert "failed" not in statuses
         assert statuses != {"completed"}
 
@@ -277,10 +279,10 @@ def test_an_unavailable_bucket_refuses_uploads_and_fails_no_picture(tmp_path: Pa
 
         # then
         wait_until(lambda: stack.http.get("/health/ready").status_code == 200, "the bucket to be seen")
-        embedded.accept()
-        embedded.audit()
+        one_process.accept()
+        one_process.audit()
 
 
-def outages(embedded: Embedded) -> int:
-    with closing(sqlite3.connect(embedded.data / "images.db")) as rows:
+def outages(one_process: OneProcess) -> int:
+    with closing(sqlite3.connect(one_process.data / "images.db")) as rows:
         return rows.execute("SELECT sum(outages) FROM renditions").fetchone()[0]

@@ -1,4 +1,4 @@
-"""A client of one embedded service that remembers what it was promised, and the audit of the five promises."""
+"""A client of a one-process service that remembers what it was promised, and the audit of the five promises."""
 
 import json
 import re
@@ -36,8 +36,8 @@ def picture(number: int) -> bytes:
     return jpeg(marked)
 
 
-class Embedded:
-    """A client that uploads to an embedded stack and checks the outcome.
+class OneProcess:
+    """A client that uploads to a one-process stack and checks the outcome.
 
     `accepted`: the ids of the images that got a 202.
 

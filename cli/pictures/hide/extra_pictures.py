@@ -13,7 +13,7 @@ from common.formats import Format, Limits, jpeg, png, webp
 from common.formats.check_upload import read_header, recognize
 from common.formats.exif import is_adobe_rgb
 from common.formats.header import FileBytes
-from worker.imaging.svg.embedded_metadata import without_metadata
+from worker.imaging.svg.picture_metadata import without_metadata
 
 CLEANABLE_FORMATS = (Format.JPEG, Format.PNG, Format.WEBP, Format.GIF)
 
@@ -29,7 +29,7 @@ _FIRST_WEBP_CHUNK_OFFSET = 12
 _WEBP_PIXEL_CHUNKS = (b"VP8 ", b"VP8L", b"ANMF")
 
 
-def without_embedded(content: bytes, limits: Limits) -> bytes:
+def without_extra_pictures(content: bytes, limits: Limits) -> bytes:
     """Returns the picture with its frames, orientation and colour profile, and nothing else.
 
     Raises RequestFailed if another picture could remain, and what `read_header` raises.
