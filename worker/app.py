@@ -13,6 +13,7 @@ from starlette.applications import Starlette
 from starlette.routing import Route
 
 from common.config.settings import Settings
+from common.domain.jobs.due_work import DueWork
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.report import Tally
 from common.errors import WrongConfiguration
@@ -20,7 +21,6 @@ from common.observability.probes import PROBES
 from common.observability.telemetry import STORE_UNCLAIMED, log
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
-from common.ports.upkeep import DueWork
 from common.runtime.http_server import listen, serve, warn_of_platform_port
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.fetch_file import MarkFiles

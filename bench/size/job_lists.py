@@ -20,8 +20,8 @@ from bench.waiting_jobs import OWNER, WaitingJobs
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.jobs.states import NO_JOB
 from common.domain.jobs.job import JobState
+from common.domain.jobs.job_selection import JobPosition
 from common.domain.jobs.report import ListedState
-from common.ports.report_store import JobPosition
 from common.runtime.connections import DIRECT
 from gateway.jobs.routes import JOBS
 from gateway.requests.cursors import cursor_of_job

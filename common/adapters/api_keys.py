@@ -11,13 +11,16 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, date, datetime
+from typing import TYPE_CHECKING
 
 from common.domain.accounts.api_key import PREFIX, SECRET, ApiKey, hash_of
 from common.domain.accounts.principal import Principal
 from common.errors import NotMigrated, Unauthorized, Unavailable, WrongConfiguration
-from common.ports.api_key_store import ApiKeyStore
 from common.ports.issuer import TokenVerifier
 from common.runtime.coalescer import Coalescer
+
+if TYPE_CHECKING:
+    from common.adapters.sql.accounts.api_keys import ApiKeyStore
 
 MIN_READ_INTERVAL_SECONDS = 0.5
 # An older copy is refreshed in the background.

@@ -9,7 +9,7 @@ a repair stores an original only with its recorded checksum, and a variant is ma
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from common.domain.sign_of_life import (
     Hold,
@@ -23,7 +23,9 @@ from common.domain.sign_of_life import (
 )
 from common.errors import BlobNotFound
 from common.ports.blob_store import CLAIM_BYTES, CLAIM_KEY, SIGN_BYTES, BlobStore, Bucket, sign_key
-from common.ports.upkeep import Upkeep
+
+if TYPE_CHECKING:
+    from common.adapters.sql.jobs.upkeep import Upkeep
 
 # `doctor` removes what it has stored there.
 _PROBES = "doctor/"

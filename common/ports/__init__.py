@@ -3,47 +3,54 @@
 Any method may raise `Unavailable` if the service behind it doesn't respond in time. A library's own exception comes
 through only if it shows a bug in this program. `check()` returns if the service can do its work now. Otherwise it
 raises `Unavailable` or `NotMigrated`, or `WrongConfiguration` if only an operator can correct the cause.
+
+The SQL stores have one implementation, so they have no ports. Outside the adapters, import them for annotations only:
+render processes and client commands must not load SQLAlchemy.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
-from common.ports.account_store import AccountStore
-from common.ports.api_key_store import ApiKeyStore, KnownApiKeys
-from common.ports.audit_log import AuditLog
 from common.ports.blob_store import BlobStore
 from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
-from common.ports.catalog import Catalog
-from common.ports.dispatch_store import DispatchStore
-from common.ports.embedded_store import EmbeddedStore
-from common.ports.event_log import EventLog
-from common.ports.hidden_file_store import HiddenFileStore
-from common.ports.image_key_store import ImageKeyStore
-from common.ports.image_store import ImageStore
 from common.ports.issuer import IssuerDiscovery, TokenVerifier
-from common.ports.job_store import JobStore
-from common.ports.name_store import NameStore
+from common.ports.known_api_keys import KnownApiKeys
 from common.ports.origin import Origin
-from common.ports.path_store import PathStore
-from common.ports.quota_store import QuotaStore
-from common.ports.remake_store import RemakeStore
 from common.ports.render_calls import RenderCalls
-from common.ports.rendition_store import RenditionStore
-from common.ports.report_store import ReportStore
 from common.ports.selection_store import SelectionStore
 from common.ports.source_list import SourceList
 from common.ports.status_cache import StatusCache, StatusNotifier
-from common.ports.ticket_store import TicketStore
-from common.ports.upkeep import Upkeep
-from common.ports.variant_store import VariantStore
 from common.ports.web_client import Downloader, WebClient
-from common.ports.webhook_store import WebhookStore
 from common.ports.work_limits import RateLimiter
+
+if TYPE_CHECKING:
+    from common.adapters.sql.accounts.api_keys import ApiKeyStore
+    from common.adapters.sql.accounts.audit import AuditLog
+    from common.adapters.sql.accounts.names import NameStore
+    from common.adapters.sql.accounts.quotas import QuotaStore
+    from common.adapters.sql.accounts.store import AccountStore
+    from common.adapters.sql.accounts.tickets import TicketStore
+    from common.adapters.sql.events.log import EventLog
+    from common.adapters.sql.events.webhooks import WebhookStore
+    from common.adapters.sql.images.embedded import EmbeddedStore
+    from common.adapters.sql.images.hiding.hidden_files import HiddenFileStore
+    from common.adapters.sql.images.keys.image_keys import ImageKeyStore
+    from common.adapters.sql.images.listing.catalog import Catalog
+    from common.adapters.sql.images.pictures.remakes import RemakeStore
+    from common.adapters.sql.images.pictures.renditions import RenditionStore
+    from common.adapters.sql.images.store import ImageStore
+    from common.adapters.sql.jobs.dispatch import DispatchStore
+    from common.adapters.sql.jobs.reports import ReportStore
+    from common.adapters.sql.jobs.store import JobStore
+    from common.adapters.sql.jobs.upkeep import Upkeep
+    from common.adapters.sql.sources.paths import PathStore
+    from common.adapters.sql.sources.variants import VariantStore
 
 
 @dataclass(frozen=True, kw_only=True)
 class Stores:
-    """The ports to the database.
+    """The stores on the database.
 
     They share its rows, and these rules:
 

@@ -8,12 +8,14 @@ day no such file is left, and every refusal counts as a file that is gone.
 import asyncio
 from collections.abc import Collection
 from datetime import timedelta
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from common.domain.sources.source import Source, path_of_copy
 from common.errors import ImageNotFound, OriginFailed
 from common.ports.origin import Origin
-from common.ports.path_store import PathStore
+
+if TYPE_CHECKING:
+    from common.adapters.sql.sources.paths import PathStore
 
 LONGEST_OUTAGE = timedelta(days=1)
 # They are chosen at random, so that a deleted album rarely supplies them all.

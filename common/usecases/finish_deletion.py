@@ -9,12 +9,11 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.images.deletion import Deletion
+from common.domain.images.deletion import DELETION_GRACE, Deletion
 from common.errors import Unavailable
 from common.observability.telemetry import DELETED, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.rendition_store import DELETION_GRACE
 from common.runtime.overlap import overlap
 from common.usecases.announce import announce_deletion, announce_images
 from common.usecases.free_results import delete_retired

@@ -6,12 +6,12 @@ from contextlib import suppress
 from uuid import UUID
 
 from common.domain.accounts.audit import Action, Auditor, PictureNames
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.accounts.principal import Actor, pseudonym
 from common.domain.images.image import Image, Upload
 from common.errors import Unavailable
 from common.observability.telemetry import current_request_id, log
 from common.ports import Ports
-from common.ports.audit_log import AuditFilter
 
 # An image in the trash gets few further entries, so the one that put it there is among its latest.
 _ENTRIES_READ = 20

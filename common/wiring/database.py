@@ -1,6 +1,5 @@
 """Composes the stores on the database, and migrates it."""
 
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,14 +10,14 @@ if TYPE_CHECKING:
     from common.adapters.sql.connections.database import Database
 
 
-def sql_stores(database: Database) -> Stores:
+def sql_stores(database: Database, *, keeps_audit: bool = True, remembers_names: bool = True) -> Stores:
     """Composes the stores on one database.
 
     The caller closes the database.
     """
     from common.adapters.sql.accounts import api_keys, audit, names, tickets
-    from common.adapters.sql.accounts.quotas import SqlQuotaStore
-    from common.adapters.sql.accounts.store import SqlAccountStore
+    from common.adapters.sql.accounts.quotas import QuotaStore
+    from common.adapters.sql.accounts.store import AccountStore
     from common.adapters.sql.events import log, webhooks
     from common.adapters.sql.images import embedded
     from common.adapters.sql.images.adding.owner_limits import OwnerLimiter
@@ -26,52 +25,43 @@ def sql_stores(database: Database) -> Stores:
     from common.adapters.sql.images.keys import image_keys
     from common.adapters.sql.images.listing import catalog
     from common.adapters.sql.images.pictures import remakes, renditions
-    from common.adapters.sql.images.store import SqlImageStore
+    from common.adapters.sql.images.store import ImageStore
     from common.adapters.sql.jobs import dispatch, reports, upkeep
     from common.adapters.sql.jobs.mark_queued import PublishedBatch
-    from common.adapters.sql.jobs.store import SqlJobStore
+    from common.adapters.sql.jobs.store import JobStore
     from common.adapters.sql.sources import paths
-    from common.adapters.sql.sources.variants import SqlVariantStore
+    from common.adapters.sql.sources.variants import VariantStore
 
     limiter = OwnerLimiter(database)
     published = PublishedBatch(database)
     return Stores(
-        images=SqlImageStore(database, limiter, published),
-        renditions=renditions.SqlRenditionStore(database, limiter),
-        remakes=remakes.SqlRemakeStore(database),
-        embedded=embedded.SqlEmbeddedStore(database),
-        variants=SqlVariantStore(database),
-        keys=image_keys.SqlImageKeyStore(database),
-        hidden_files=hidden_files.SqlHiddenFileStore(database),
-        paths=paths.SqlPathStore(database),
-        catalog=catalog.SqlCatalog(database, published),
-        jobs=SqlJobStore(database),
-        dispatch=dispatch.SqlDispatchStore(database, published),
-        tickets=tickets.SqlTicketStore(database),
-        events=log.SqlEventLog(database),
-        webhooks=webhooks.SqlWebhookStore(database),
-        upkeep=upkeep.SqlUpkeep(database),
-        api_keys=api_keys.SqlApiKeyStore(database),
-        accounts=SqlAccountStore(database),
-        quotas=SqlQuotaStore(database),
-        reports=reports.SqlReportStore(database),
-        audit=audit.SqlAuditLog(database),
-        names=names.SqlNameStore(database),
+        images=ImageStore(database, limiter, published),
+        renditions=renditions.RenditionStore(database, limiter),
+        remakes=remakes.RemakeStore(database),
+        embedded=embedded.EmbeddedStore(database),
+        variants=VariantStore(database),
+        keys=image_keys.ImageKeyStore(database),
+        hidden_files=hidden_files.HiddenFileStore(database),
+        paths=paths.PathStore(database),
+        catalog=catalog.Catalog(database, published),
+        jobs=JobStore(database),
+        dispatch=dispatch.DispatchStore(database, published),
+        tickets=tickets.TicketStore(database),
+        events=log.EventLog(database),
+        webhooks=webhooks.WebhookStore(database),
+        upkeep=upkeep.Upkeep(database),
+        api_keys=api_keys.ApiKeyStore(database),
+        accounts=AccountStore(database),
+        quotas=QuotaStore(database),
+        reports=reports.ReportStore(database),
+        audit=audit.AuditLog(database, is_on=keeps_audit, keeps_picture_names=remembers_names),
+        names=names.NameStore(database, is_on=remembers_names),
     )
 
 
 def configured_stores(settings: Settings, database: Database) -> Stores:
     """Returns `sql_stores`, with the audit trail and people's names switched off if the settings say so."""
-    from common.adapters.sql.accounts.audit import SqlAuditLog
-    from common.adapters.switched_off import SwitchedOffAuditLog, SwitchedOffNameStore
-
-    stores = sql_stores(database)
-    if not settings.remember_names:
-        audit = SqlAuditLog(database, keeps_picture_names=False)
-        stores = replace(stores, names=SwitchedOffNameStore(stores.names), audit=audit)
-    if settings.audit_days <= 0:
-        stores = replace(stores, audit=SwitchedOffAuditLog(stores.audit))
-    return stores
+    return sql_stores(database, keeps_audit=settings.audit_days > 0, remembers_names=settings.remember_names)
 
 
 def database_url(settings: Settings) -> str:

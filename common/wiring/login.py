@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 def with_api_keys(tokens: TokenVerifier | None, database: Database, stack: AsyncExitStack) -> ApiKeyVerifier:
     from common.adapters.api_keys import ApiKeyVerifier
-    from common.adapters.sql.accounts.api_keys import SqlApiKeyStore
+    from common.adapters.sql.accounts.api_keys import ApiKeyStore
 
-    verifier = ApiKeyVerifier(SqlApiKeyStore(database), tokens)
+    verifier = ApiKeyVerifier(ApiKeyStore(database), tokens)
     stack.push_async_callback(verifier.close)
     return verifier
 

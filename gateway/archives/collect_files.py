@@ -12,10 +12,10 @@ from uuid import UUID
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Upload
 from common.domain.images.key_state import InTrash
+from common.domain.images.list_filter import ListFilter
 from common.errors import BlobNotFound, FileLost, ImageNotFound, TooLarge
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.catalog import ListFilter
 from common.ports.work_limits import WorkLimits
 from common.runtime.overlap import results_ahead
 from gateway.archives.name_files import ArchiveNames, common_folder, folder_of, portable_name

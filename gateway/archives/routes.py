@@ -21,9 +21,9 @@ from common.domain.images.label_checks import (
     checked_tags,
     checked_words,
 )
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.errors import InvalidParameter
-from common.ports.catalog import ListFilter
 from gateway.archives.collect_files import MAX_IMAGES, Archive, ArchiveReader, find_archive, listed_ids
 from gateway.archives.create_archive import ArchiveSelection
 from gateway.archives.name_files import folder_of

@@ -9,11 +9,11 @@ from uuid import UUID
 
 from pydantic import BaseModel, Field
 
+from common.domain.accounts.audit_filter import AuditFilter, AuditPosition
 from common.domain.accounts.principal import Principal
 from common.domain.images.label_checks import checked_key
 from common.errors import Forbidden, InvalidParameter
 from common.ports import Ports
-from common.ports.audit_log import AuditFilter, AuditPosition
 from gateway.accounts.read_names import known_names
 
 _ACTOR_KINDS = ("user", "key", "ticket", "source")

@@ -6,8 +6,8 @@ from uuid import UUID
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, TypeAdapter
 
+from common.domain.accounts.audit_filter import AuditPosition
 from common.domain.images.label_checks import LONGEST_KEY
-from common.ports.audit_log import AuditPosition
 from gateway.audit.list_entries import AuditEntryResource, audit_filter, check_may_read, list_entries
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json

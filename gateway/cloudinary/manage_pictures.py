@@ -21,6 +21,7 @@ from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
 from common.domain.images.key_state import Superseded
 from common.domain.images.label_checks import checked_key, checked_tags
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.window import Window
 from common.domain.processings.processing import Processing
 from common.domain.sources.cloudinary import Cloud, version_of
@@ -37,7 +38,6 @@ from common.errors import (
 from common.formats import Format
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.ports.catalog import ListFilter
 from common.ports.work_limits import WorkLimits
 from common.runtime.overlap import overlap
 from gateway.cloudinary.access_control import ACCESS_CONTROL, read_window

@@ -5,6 +5,7 @@ from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache, partial
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from common.domain.ids import uuid7
@@ -26,7 +27,6 @@ from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, TooMan
 from common.formats import Format, Limits, Size
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS
-from common.ports.rendition_store import GiveName
 from common.usecases.announce import announce, announce_images, notify
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.free_results import has_whole_marks
@@ -34,6 +34,9 @@ from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
 from gateway.images.copy_files import keep_original
+
+if TYPE_CHECKING:
+    from common.adapters.sql.images.pictures.renditions import GiveName
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

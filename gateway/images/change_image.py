@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
@@ -11,7 +12,6 @@ from common.domain.images.image import Image
 from common.domain.jobs.job import Lane
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
-from common.ports.image_store import ChangedImage
 from common.ports.work_limits import WorkLimits
 from common.usecases.announce import announce_images, cache_image
 from common.usecases.publish_job import publish
@@ -21,6 +21,9 @@ from gateway.images.call_worker import WorkerCall, read_on_worker
 from gateway.images.check_watermarks import closed_marks
 from gateway.images.copy_files import keep_original, needs_decode_check
 from gateway.paid_ports import paid_ports
+
+if TYPE_CHECKING:
+    from common.adapters.sql.images.changing.changes import ChangedImage
 
 WAIT_SECONDS = 10.0
 

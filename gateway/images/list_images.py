@@ -7,9 +7,9 @@ from uuid import UUID
 from common.domain.accounts.principal import Principal
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Image, Usage
+from common.domain.images.list_filter import PAGE_ROWS, ListFilter
 from common.errors import Forbidden
 from common.ports import Ports
-from common.ports.catalog import PAGE_ROWS, ListFilter
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

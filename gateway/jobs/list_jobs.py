@@ -11,10 +11,10 @@ from pydantic import BaseModel
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Priority
 from common.domain.jobs.job import Job
+from common.domain.jobs.job_selection import JobPosition
 from common.domain.jobs.report import GONE_AFTER, ListedState, worker_names
 from common.errors import Forbidden
 from common.ports import Ports
-from common.ports.report_store import JobPosition
 
 
 class JobResource(BaseModel):

@@ -10,11 +10,11 @@ from pydantic import BaseModel, ConfigDict, Field, StrictBool
 from common.domain.accounts.payer import Party, Payer
 from common.domain.delivery.link import PREFIX, Link, is_private
 from common.domain.images.label_checks import LONGEST_KEY, checked_key
+from common.domain.images.list_filter import AnyOf, ListFilter
 from common.domain.processings.presets import names_preset
 from common.domain.visibility.viewers import LINK_HOLDER, PRIVATE_LINK_HOLDER, Viewer
 from common.errors import ImageNotFound, ResultLost
 from common.observability.telemetry import OLD_KEY_LINKS
-from common.ports.catalog import AnyOf, ListFilter
 from common.resources import ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body

@@ -11,10 +11,10 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from common.domain.accounts.principal import Principal
+from common.domain.jobs.figures import FailureCount, JobCounts, Minute
 from common.domain.jobs.report import worker_names
 from common.errors import Forbidden
 from common.ports import Ports
-from common.ports.report_store import FailureCount, JobCounts, Minute
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from common.usecases.check_dependencies import Dependencies

@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal
 
+from common.domain.jobs.figures import Figures
 from common.domain.jobs.report import GONE_AFTER, REPORT_EVERY, Report
 from common.domain.jobs.scaling import BACKLOG_SECONDS, CLEAR_WITHIN_SECONDS, IDLE_BELOW, Need, estimate_need
-from common.ports.report_store import Figures
 
 # Jobs are a backlog if one has waited BACKLOG_SECONDS, or if there are so many for each process.
 BACKLOG_PER_PROCESS = 10

@@ -16,8 +16,8 @@ from pydantic import TypeAdapter
 from common.domain.accounts.principal import is_subject
 from common.domain.images.embedded import is_taken_at
 from common.domain.images.label_checks import checked_key, checked_tags
+from common.domain.jobs.job_selection import JobPosition
 from common.errors import InvalidParameter
-from common.ports.report_store import JobPosition
 
 _TIME = "%Y%m%dT%H%M%S%f"
 

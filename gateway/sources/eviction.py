@@ -27,14 +27,13 @@ from common.domain.images.image import Original
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
 from common.domain.sources.source import Source
-from common.domain.sources.variant import Variant, VariantId, day_of, shows_whole_picture
+from common.domain.sources.variant import Variant, VariantId, VariantUse, day_of, shows_whole_picture
 from common.domain.steps import Crop
 from common.errors import Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_EVICTIONS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.variant_store import VariantUse
 from common.runtime.overlap import overlap
 from common.usecases.announce import announce_images
 from common.usecases.record_embedded import record_embedded

@@ -22,13 +22,13 @@ from uuid import UUID
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_stem, tags_to_purge
 from common.domain.images.image import Upload
+from common.domain.images.list_filter import ListFilter
 from common.domain.sources.source import DIGEST_MARK, SourcePath, decoded_path
 from common.domain.sources.source_addresses import is_chosen_by_query
 from common.errors import ImageNotFound, InvalidParameter, OriginFailed, OriginRefused
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.catalog import ListFilter
 from common.ports.work_limits import Client
 from common.runtime.overlap import overlap
 from common.usecases.announce import notify

@@ -14,10 +14,10 @@ from urllib.parse import quote
 
 from common.domain.accounts.payer import ANY_VISITOR
 from common.domain.images.label_checks import LONGEST_KEY
+from common.domain.sources.path_state import PathState
 from common.domain.sources.source import NO_PICTURE, SourcePath, decoded_path
 from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports
-from common.ports.path_store import PathState
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from gateway.paid_ports import paid_ports

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from common.domain.confirmed_reads import confirmed_reads
+from common.domain.images.added_image import AddedImage
 from common.domain.images.image import IdempotencyKey, Image
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import jobs_of
@@ -23,7 +24,6 @@ from common.observability.telemetry import REPLAYED, log
 from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.image_store import AddedImage
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from common.usecases.announce import announce_images, cache_image
 from common.usecases.publish_job import FIRST_DISPATCH, publish

@@ -8,10 +8,10 @@ from unittest.mock import patch
 
 import pytest
 
-from common.adapters.sql.accounts.quotas import SqlQuotaStore
+from common.adapters.sql.accounts.quotas import QuotaStore
 from common.adapters.sql.connections.sqlite_executor import SqliteExecutor
+from common.adapters.sql.jobs.upkeep import Upkeep
 from common.config.settings import Settings
-from common.ports.upkeep import Upkeep
 from gateway.state import Gateway
 from tests.conftest import require_url
 from tests.support.api.gateway import running
@@ -117,7 +117,7 @@ async def images(
 
 
 async def _empty(store: SqlStores) -> None:
-    store.ports["quotas"] = SqlQuotaStore(store.database)  # it caches rows
+    store.ports["quotas"] = QuotaStore(store.database)  # it caches rows
     if store.is_postgres:
         async with store.connected() as connection:
             driver = (await connection.get_raw_connection()).driver_connection

@@ -18,9 +18,8 @@ from common.domain.accounts.principal import Role
 from common.domain.events.event import EventType
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.sources.source import Source
-from common.domain.sources.variant import VariantId
+from common.domain.sources.variant import VariantId, VariantUse
 from common.ports.blob_store import Bucket
-from common.ports.variant_store import VariantUse
 from common.resources import WEBHOOKS
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.state import Gateway

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from common.config.settings import Settings
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.accounts.principal import pseudonym
 from common.domain.ids import uuid7
-from common.ports.audit_log import AuditFilter
 from tests.support.api.gateway import ADMIN, ALICE, slug
 from tests.support.rows.audit_entries import an_entry
 from worker.app import upkeep_policy

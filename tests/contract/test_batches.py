@@ -10,8 +10,8 @@ from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.image import Priority
+from common.domain.jobs.completion import MAX_BATCH, Completion
 from common.domain.jobs.turn_cost import estimated_seconds
-from common.ports.job_store import MAX_BATCH, Completion
 from tests.support.rows.builders import several
 from tests.support.rows.image_stores import HOUR, PAST, RESULT, added, claimed, due
 from tests.support.rows.stored_rows import lock_job

@@ -8,8 +8,8 @@ from sqlalchemy import select
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.key_state import Superseded
+from common.domain.images.list_filter import ListFilter
 from common.errors import KeyTaken
-from common.ports.catalog import ListFilter
 from tests.contract.keyed_images import COPY, KEY, TWO, WORK, add, end, holder, new, on_postgres, on_sql, replacing
 from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
 from tests.support.rows.image_stores import HOUR

@@ -8,9 +8,9 @@ import pytest
 from common.adapters.sql.images.listing import rare_images, search_index, taken
 from common.domain.images.change import Change
 from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
-from common.ports.catalog import ListFilter
-from common.ports.upkeep import DueWork
+from common.domain.jobs.due_work import DueWork
 from tests.contract.keyed_images import COPY, add
 from tests.contract.labelled_images import IMAGES, listed
 from tests.support.api.gateway import ALICE

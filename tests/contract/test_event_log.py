@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 from sqlalchemy import insert
 
+from common.adapters.sql.events.log import BEGINNING, EventLog
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from common.errors import EventsExpired
-from common.ports.event_log import BEGINNING, EventLog
 from tests.support.polling import eventually
 from tests.support.rows.stores import AllStores, SqlStores
 from tests.support.worlds.fakes import FakeEventLog

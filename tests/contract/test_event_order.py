@@ -9,13 +9,13 @@ import pytest
 from sqlalchemy import func, select, update
 
 from common.adapters.sql.events import moved_events
+from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.jobs.states import NO_JOB
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.jobs.job import Job
 from common.errors import Unavailable
-from common.ports.event_log import BEGINNING
 from tests.support.rows.image_stores import RESULT, claimed, completed
 from tests.support.rows.stores import AllStores, SqlStores
 

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from common.adapters.sql.images.listing import folders
-from common.ports.catalog import ListFilter
+from common.domain.images.list_filter import ListFilter
 from tests.support.rows.builders import image
 from tests.support.rows.image_stores import HOUR, RESULT
 

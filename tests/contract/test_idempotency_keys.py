@@ -10,9 +10,9 @@ from datetime import timedelta
 import pytest
 
 from common.domain.images.image import IdempotencyKey, Image
+from common.domain.images.list_filter import ListFilter
 from common.domain.jobs.job import jobs_of
 from common.errors import IdempotencyMismatch
-from common.ports.catalog import ListFilter
 from tests.support.rows.builders import image, image_of
 from tests.support.rows.image_stores import HOUR, PAST, RESULT, age_keys
 from tests.support.rows.stores import AllStores

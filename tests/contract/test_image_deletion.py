@@ -11,10 +11,10 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.image import Image
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
+from common.domain.jobs.due_work import DueWork
 from common.domain.jobs.job import Job
-from common.ports.catalog import ListFilter
-from common.ports.upkeep import DueWork
 from tests.support.rows.builders import image_of
 from tests.support.rows.image_stores import (
     EVERY_STATE,

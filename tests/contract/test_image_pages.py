@@ -8,8 +8,8 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
-from common.ports.catalog import ListFilter
 from tests.support.rows.builders import image_of
 from tests.support.rows.image_stores import EVERY_STATE, HOUR, added
 from tests.support.rows.stores import AllStores

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.images.deletion import Deletion
 from common.domain.images.image import IdempotencyKey, Image
-from common.ports.catalog import ListFilter
+from common.domain.images.list_filter import ListFilter
 from tests.support.rows.builders import image, image_of
 from tests.support.rows.image_stores import HOUR, PAST, Make, claimed, completed, due, due_deletions, in_every_state
 from tests.support.rows.stores import AllStores

@@ -7,14 +7,14 @@ from uuid import UUID
 
 import pytest
 
+from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.images.hiding import takedowns
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.delivery.cache_tags import tags_of_digests, tags_to_purge
 from common.domain.events.event import EventType
 from common.domain.images.change import Change
 from common.domain.images.key_state import Superseded
 from common.errors import Unavailable
-from common.ports.audit_log import AuditFilter
-from common.ports.event_log import BEGINNING
 from tests.contract.keyed_images import COPY, add, end, on_sql, replacing
 from tests.support.api.gateway import ADMIN, ALICE
 from tests.support.by_path.publisher import link_of, publishing

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from common.adapters.switched_off import SwitchedOffNameStore
+from common.adapters.sql.accounts.names import NameStore
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from gateway.accounts.read_names import search_names
@@ -118,7 +118,7 @@ async def test_only_unused_names_expire(world, images, monkeypatch):
 
 
 async def test_the_setting_hides_names_and_upkeep_removes_them(world, images):
-    ports = replace(world.ports, names=SwitchedOffNameStore(world.ports.names))
+    ports = replace(world.ports, names=NameStore(images.database, is_on=False))
     admin = Principal(subject="admin", roles=frozenset({"admin"}))
     await images.remember_name("alice", "Alice")
 

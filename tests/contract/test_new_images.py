@@ -5,12 +5,12 @@ from unittest.mock import patch
 
 import pytest
 
+from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.images.rows import selecting_image
 from common.domain.events.event import EventType
 from common.domain.images.image import Image, Priority, Usage
 from common.domain.images.rendition import AskedBy
 from common.errors import QuotaExceeded
-from common.ports.event_log import BEGINNING
 from tests.support.rows.builders import image, job, rendition_of, several
 from tests.support.rows.image_stores import HOUR
 

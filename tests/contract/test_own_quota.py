@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from common.adapters.sql.accounts.quotas import SqlQuotaStore
+from common.adapters.sql.accounts.quotas import QuotaStore
 from gateway.state import Gateway
 from tests.support.api.direct_uploads import UPLOADS, announcement
 from tests.support.api.gateway import ADMIN, ALICE, BOB, PICTURE, slug
@@ -72,7 +72,7 @@ async def test_another_process_seldom_asks_and_follows_within_five_seconds(image
     now = time.monotonic()
     monkeypatch.setattr("common.runtime.cache.time", SimpleNamespace(monotonic=lambda: now))
     monkeypatch.setattr("common.adapters.sql.accounts.quotas.MAX_PRELOADED", max_preloaded)
-    other = SqlQuotaStore(images.database)
+    other = QuotaStore(images.database)
     await images.set_quota("alice", 5)
     await images.set_quota("bob", 6)
     await other.preload_quotas()

@@ -9,9 +9,9 @@ from sqlalchemy import select
 from common.adapters.sql.images.tables import PARTLY_ENDED
 from common.adapters.sql.jobs.job_change import change_jobs_in
 from common.adapters.sql.jobs.states import failing
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import jobs_of
-from common.ports.catalog import ListFilter
 from tests.support.rows.builders import several
 from tests.support.rows.image_stores import FAILURE, HOUR, RESULT
 

@@ -6,7 +6,7 @@ import pytest
 
 from common.adapters.sql.images.listing import catalog
 from common.domain.images.change import Change
-from common.ports.catalog import ListFilter
+from common.domain.images.list_filter import ListFilter
 from tests.contract.keyed_images import new
 from tests.support.api.gateway import ALICE
 from tests.support.rows.image_stores import HOUR

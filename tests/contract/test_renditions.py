@@ -8,10 +8,10 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.images.image import Image, Priority, Usage
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.jobs.job import Job, jobs_of
 from common.errors import QuotaExceeded, TooManyRenditions
-from common.ports.catalog import ListFilter
 from tests.support.rows.builders import cause, image, image_of, rendition_of, several, with_rendition
 from tests.support.rows.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due, due_deletions
 from tests.support.rows.stores import AllStores

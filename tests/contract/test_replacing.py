@@ -15,9 +15,9 @@ from common.adapters.sql.jobs.states import completing, failing
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey, Image, OriginCopy, Priority, Usage
 from common.domain.images.key_state import Awaits, Holds, Superseded
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.errors import KeyTaken, QuotaExceeded
-from common.ports.catalog import ListFilter
 from tests.contract.keyed_images import (
     COPY,
     KEY,

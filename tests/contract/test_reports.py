@@ -8,8 +8,8 @@ from sqlalchemy import select, update
 
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
 from common.domain.images.rendition import Failure, FailureCode
+from common.domain.jobs.figures import FailureCount
 from common.domain.jobs.job import jobs_of
-from common.ports.report_store import FailureCount
 from tests.support.rows.builders import cause, several
 from tests.support.rows.image_stores import ERROR, FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
 from tests.support.rows.reports import a_report

@@ -5,8 +5,8 @@ import random
 from itertools import product
 
 from common.domain.images.label_checks import folded
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.search_text import searched_form
-from common.ports.catalog import ListFilter
 from tests.contract.labelled_images import listed
 from tests.support.api.gateway import ADMIN, ALICE
 from tests.support.rows.builders import image

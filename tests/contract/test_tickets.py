@@ -7,9 +7,9 @@ import pytest
 
 from common.domain.accounts.ticket import Ticket
 from common.domain.ids import uuid7
+from common.domain.images.added_image import AddedImage
 from common.domain.images.image import IdempotencyKey
 from common.errors import QuotaExceeded, TicketExpired
-from common.ports.image_store import AddedImage
 from tests.support.rows.builders import image
 from tests.support.rows.image_stores import HOUR
 

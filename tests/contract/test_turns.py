@@ -8,12 +8,12 @@ import pytest
 from sqlalchemy import update
 
 from common.adapters.sql.images.tables import RENDITIONS
+from common.adapters.sql.jobs.scheduler import NEXT_TURNS
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, ImageStatus
+from common.domain.jobs.due_work import DueWork
 from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, Lane, jobs_of
 from common.domain.jobs.turn_cost import estimated_seconds
-from common.ports.job_store import NEXT_TURNS
-from common.ports.upkeep import DueWork
 from tests.support.polling import eventually
 from tests.support.rows.builders import cause, rendition_of, several
 from tests.support.rows.image_stores import ERROR, HOUR, PAST, added, age_messages, completed, due, queued

@@ -8,16 +8,16 @@ from uuid import UUID, uuid4
 import pytest
 from sqlalchemy import text
 
+from common.adapters.sql.jobs.upkeep import Upkeep
 from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.entry import Entry
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import ImageStatus
+from common.domain.jobs.due_work import DueWork
 from common.domain.jobs.job import Job
 from common.domain.sign_of_life import SignRecord
-from common.domain.sources.variant import VariantId
-from common.ports.upkeep import DueWork, Upkeep
-from common.ports.variant_store import VariantUse
+from common.domain.sources.variant import VariantId, VariantUse
 from tests.support.api.webhooks import webhook
 from tests.support.polling import eventually
 from tests.support.rows.builders import image

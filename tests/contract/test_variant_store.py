@@ -5,8 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 from common.domain.ids import uuid7
 from common.domain.images.image import OriginCopy
-from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, day_of
-from common.ports.variant_store import VariantUse
+from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, VariantUse, day_of
 from tests.support.rows.image_stores import HOUR, added
 
 NOW = datetime.now(UTC)

@@ -7,12 +7,12 @@ from uuid import UUID
 import pytest
 from sqlalchemy import insert, select, update
 
+from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS, WEBHOOKS
 from common.domain.events.event import EventType
 from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
 from common.domain.ids import uuid7
 from common.errors import TooManyWebhooks
-from common.ports.event_log import BEGINNING
 from tests.support.api.webhooks import webhook
 from tests.support.rows.image_stores import HOUR, completed, failed
 from tests.support.rows.stores import AllStores, SqlStores

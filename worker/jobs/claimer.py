@@ -9,17 +9,20 @@ from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
+from typing import TYPE_CHECKING
 
 from common.domain.jobs.job import Job
 from common.domain.jobs.message import JobMessage
 from common.observability.telemetry import PROCESSED, log
 from common.observability.tracing import span
-from common.ports.job_store import JobStore
 from worker.jobs.claim import Claim, now
 from worker.jobs.fitness import Fitness
 from worker.jobs.forecast import MAX_BATCH_SECONDS
 from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.next_claim import NextClaim, WorkerState, next_claim
+
+if TYPE_CHECKING:
+    from common.adapters.sql.jobs.store import JobStore
 
 # A worker needs an unacknowledged message for each process, and this many for its next claims.
 FOR_NEXT_CLAIMS = 2

@@ -7,11 +7,15 @@ import asyncio
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from common.domain.images.rendition import Remake, Result
+from common.domain.jobs.completion import Completion, EndedJob
 from common.domain.jobs.job import Job
-from common.ports.job_store import Completion, EndedJob, JobStore
+
+if TYPE_CHECKING:
+    from common.adapters.sql.jobs.store import JobStore
 
 # A finished job waits for the others for this share of its age, and at most for MAX_WAIT_SECONDS.
 WAIT_SHARE = 0.1

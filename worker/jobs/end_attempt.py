@@ -8,13 +8,13 @@ import asyncio
 from datetime import timedelta
 
 from common.domain.images.rendition import Cause, DelayCode, Failure, Remake, Result
+from common.domain.jobs.completion import EndedJob
 from common.domain.jobs.job import Check, Job, RetryPolicy
 from common.domain.jobs.report import Tally
 from common.errors import Unavailable
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.job_store import EndedJob
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_job_deleted
 from common.usecases.resume_remakes import has_waiting_remake, resume_remakes

@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 
 from common.domain.images.rendition import AskedBy
+from common.domain.jobs.completion import MAX_BATCH
 from common.domain.jobs.job import Job
-from common.ports.job_store import MAX_BATCH
 from worker.jobs.claim import Claim, NotBegun, now
 from worker.jobs.forecast import Forecast
 from worker.renders.render_slots import RenderSlots

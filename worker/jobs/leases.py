@@ -7,12 +7,15 @@ import asyncio
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from datetime import timedelta
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from common.domain.jobs.job import Job
 from common.errors import Unavailable
 from common.observability.telemetry import LEASES_LOST, log
-from common.ports.job_store import JobStore
+
+if TYPE_CHECKING:
+    from common.adapters.sql.jobs.store import JobStore
 
 RENEWALS_PER_LEASE = 3
 

@@ -12,11 +12,11 @@ from uuid import UUID
 
 from common.domain.accounts.erasure import KEEP_ERASURES_FOR
 from common.domain.images.image import TRASH_DAYS
+from common.domain.sources.fetch import FETCHES_KEPT, PURGES_KEPT
 from common.domain.wrong_clock import CHECK_CLOCK, RetentionClock
 from common.errors import Unavailable
 from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
 from common.ports import Ports
-from common.ports.path_store import FETCHES_KEPT, PURGES_KEPT
 from common.usecases.mark_store import ADVICE, Ownership, mark_store
 from worker.upkeep.check_originals import ORIGINALS_LOST, are_originals_lost
 from worker.upkeep.expire_images import empty_trash, expire_images

@@ -16,6 +16,7 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.accounts.audit import Action
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.ids import time_of
 from common.domain.images.set_aside import SetAsideFile, set_aside_key
@@ -23,7 +24,6 @@ from common.errors import Archived, BlobNotFound, Full, Unreadable
 from common.formats import sniff
 from common.observability.telemetry import SWEPT, log
 from common.ports import Ports
-from common.ports.audit_log import AuditFilter
 from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap
 from common.usecases.finish_deletion import is_deleted

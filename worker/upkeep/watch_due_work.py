@@ -5,10 +5,14 @@ Each loop is a task of its own, so a service that is unavailable delays only the
 
 import asyncio
 from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING
 
+from common.domain.jobs.due_work import DueWork
 from common.errors import Unavailable
 from common.observability.telemetry import DISPATCHED, log
-from common.ports.upkeep import DueWork, Upkeep
+
+if TYPE_CHECKING:
+    from common.adapters.sql.jobs.upkeep import Upkeep
 
 
 class DueWatcher:

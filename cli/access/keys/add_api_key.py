@@ -1,11 +1,14 @@
 """Make an API key."""
 
 from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING
 
 from common.domain.accounts.api_key import NAME, PREFIX, ApiKey, hash_of, new_secret
 from common.domain.accounts.principal import Role, is_account
 from common.errors import InvalidParameter
-from common.ports.api_key_store import ApiKeyStore
+
+if TYPE_CHECKING:
+    from common.adapters.sql.accounts.api_keys import ApiKeyStore
 
 
 def check_api_key(name: str, account: str) -> None:

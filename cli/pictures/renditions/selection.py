@@ -8,8 +8,8 @@ from typing import Any
 from uuid import UUID
 
 from common.domain.images.image import Image
+from common.domain.images.list_filter import ListFilter
 from common.ports import Ports
-from common.ports.catalog import ListFilter
 
 PAGE = 100
 Retry = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]

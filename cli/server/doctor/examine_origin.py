@@ -10,14 +10,17 @@ origin has delivered recently.
 """
 
 import asyncio
+from typing import TYPE_CHECKING
 
 from cli.server.doctor.advice import advice_on
 from cli.server.doctor.finding import Finding, Grade
 from common.domain.sources.source import Source
 from common.errors import ImageNotFound, OriginFailed, OriginRefused, Unavailable
 from common.ports.origin import NO_SUCH_FILE, Origin
-from common.ports.path_store import PathStore
 from common.usecases.detect_firewall import Sample, longest_lookback, sample_origin
+
+if TYPE_CHECKING:
+    from common.adapters.sql.sources.paths import PathStore
 
 _FIREWALL_ADVICE = (
     "Look for a firewall, a changed password or lost permissions. "

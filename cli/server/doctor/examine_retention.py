@@ -1,8 +1,12 @@
 """Reports whether a single server has paused its deletions because its clock may be wrong."""
 
+from typing import TYPE_CHECKING
+
 from cli.server.doctor.finding import Finding, Grade
 from common.domain.wrong_clock import CHECK_CLOCK
-from common.ports.upkeep import Upkeep
+
+if TYPE_CHECKING:
+    from common.adapters.sql.jobs.upkeep import Upkeep
 
 
 async def examine_retention(upkeep: Upkeep) -> Finding:

@@ -1,13 +1,16 @@
 """Examines a source: its origin, and the extras that its formats need, such as `video`."""
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from cli.server.doctor.examine_machine import has_only_gateway, has_only_worker, installed_extras
 from cli.server.doctor.examine_origin import examine_origin
 from cli.server.doctor.finding import TIME_LIMIT_SECONDS, Finding, Grade
 from common.config.settings import Settings
 from common.ports.origin import Origin
-from common.ports.path_store import PathStore
+
+if TYPE_CHECKING:
+    from common.adapters.sql.sources.paths import PathStore
 
 
 async def examine_source(settings: Settings, name: str, origin: Origin, paths: PathStore) -> Finding:

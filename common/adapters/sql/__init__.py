@@ -1,4 +1,4 @@
-"""The stores on PostgreSQL (asyncpg) or SQLite (aiosqlite): a class for each port.
+"""The stores on PostgreSQL (asyncpg) or SQLite (aiosqlite): a class for each subject.
 
 They share a `Database`, and `common.wiring.sql_stores` composes them.
 """

@@ -2,11 +2,15 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from typing import Self
 from uuid import UUID
 
 from common.domain.images.image import Image
 from common.domain.jobs.job import Job
+
+# How long the objects of an evicted rendition stay, for downloads in progress.
+DELETION_GRACE = timedelta(seconds=10)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

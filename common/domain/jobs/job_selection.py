@@ -1,8 +1,8 @@
-"""Which jobs an operator retries or cancels."""
+"""Which jobs an operator lists, retries or cancels."""
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Literal
+from typing import Literal, NamedTuple
 from uuid import UUID
 
 from common.domain.images.rendition import FailureCode
@@ -25,3 +25,13 @@ class JobSelection:
     since: datetime | None = None  # the image was uploaded then or later
     until: datetime | None = None  # the image was uploaded earlier
     existing_at: datetime | None = None
+
+
+class JobPosition(NamedTuple):
+    """A job's place in a list.
+
+    Only lists in the order of `due_at` have that. A delayed job's is its next attempt.
+    """
+
+    due_at: datetime | None
+    id: UUID

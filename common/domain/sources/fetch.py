@@ -4,12 +4,17 @@ A fetch begins when it looks the path up, by the database's clock. A copy's `che
 """
 
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Self, cast
 from uuid import UUID
 
 from common.domain.images.image import OriginCopy, Upload
 from common.domain.wrong_clock import is_far_ahead
+
+# Far longer than a fetch can take, and short enough that requests for missing paths can't fill the table.
+FETCHES_KEPT = timedelta(hours=1)
+# Gateways remember some failures for long, and notice a purge only when they look the path up.
+PURGES_KEPT = timedelta(days=1)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

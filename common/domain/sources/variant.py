@@ -139,6 +139,13 @@ class Variant:
         return hashlib.sha256(start[: self.size_bytes]).hexdigest() == self.sha256
 
 
+class VariantUse(NamedTuple):
+    """What the store records about a variant that was made or used."""
+
+    size_bytes: int
+    made_at: datetime
+
+
 def day_of(time: datetime) -> int:
     """Returns the number of the day, as use scores count it."""
     return time.toordinal()

@@ -17,9 +17,9 @@ from common.domain.images.label_checks import (
     checked_tags,
     checked_words,
 )
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.errors import InvalidParameter
-from common.ports.catalog import ListFilter
 from common.resources import IMAGES, ImageResource
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json

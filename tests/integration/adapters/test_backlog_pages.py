@@ -14,10 +14,10 @@ from uuid import UUID
 import pytest
 
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
+from common.domain.jobs.job_selection import JobPosition
 from common.domain.jobs.report import ListedState
-from common.ports.catalog import ListFilter
-from common.ports.report_store import JobPosition
 from tests.support.rows.plans import Call, explained
 from tests.support.servers.databases import execute, opened, recorded
 from tests.support.servers.replicas import own_server

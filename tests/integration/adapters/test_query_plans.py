@@ -21,27 +21,25 @@ import asyncpg
 import pytest
 from sqlalchemy import select
 
+from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.images.keys.image_keys import finish_replacements
 from common.adapters.sql.images.listing.folders import FEW_KEYS, NEXT_IMAGES
 from common.adapters.sql.images.listing.search_index import COMMON_HITS
 from common.adapters.sql.jobs.claim import trading_turns
-from common.adapters.sql.jobs.scheduler import OF_LANE, ONE, lane_name, new_turn
+from common.adapters.sql.jobs.scheduler import NEXT_TURNS, OF_LANE, ONE, lane_name, new_turn
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.events.webhook import Webhook
 from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.image_selection import ImageSelection
+from common.domain.images.list_filter import AnyOf, ListFilter
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
+from common.domain.jobs.completion import MAX_BATCH
 from common.domain.jobs.job import Lane
-from common.domain.jobs.job_selection import JobSelection
+from common.domain.jobs.job_selection import JobPosition, JobSelection
 from common.domain.jobs.report import ListedState
-from common.domain.sources.variant import VariantId
-from common.ports.audit_log import AuditFilter
-from common.ports.catalog import AnyOf, ListFilter
-from common.ports.event_log import BEGINNING
-from common.ports.job_store import MAX_BATCH, NEXT_TURNS
-from common.ports.report_store import JobPosition
-from common.ports.variant_store import VariantUse
+from common.domain.sources.variant import VariantId, VariantUse
 from tests.support.rows.builders import cause, image, job, rendition_of, several
 from tests.support.rows.plans import Call, explained
 from tests.support.rows.stored_rows import END_JOB

@@ -18,7 +18,7 @@ from common.adapters.sql.connections.sqlite_files import rewrite
 from common.adapters.sql.images.listing import search_index
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TEXTS
 from common.adapters.sql.schema.migrate import upgrade
-from common.ports.catalog import ListFilter
+from common.domain.images.list_filter import ListFilter
 from tests.support.rows.builders import image
 from tests.support.rows.earlier_rows import insert_row, old_row, on
 from tests.support.servers.databases import execute, opened, recorded

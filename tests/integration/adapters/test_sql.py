@@ -27,10 +27,10 @@ from common.domain.accounts.principal import Principal
 from common.domain.diagnosis import Diagnosis
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.jobs.job import Job, jobs_of
 from common.errors import Unavailable, WrongConfiguration
-from common.ports.catalog import ListFilter
 from gateway.images.list_images import list_images
 from tests.support.rows.builders import image, image_of, several, with_rendition
 from tests.support.rows.stored_rows import END_JOB, LOCK_JOB

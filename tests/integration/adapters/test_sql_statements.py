@@ -17,9 +17,9 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.engine import REFRESH_SCHEMA
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
-from common.ports.catalog import ListFilter
 from tests.support.rows.builders import cause, image
 from tests.support.rows.stores import SqlStores
 from tests.support.servers.databases import opened, traced

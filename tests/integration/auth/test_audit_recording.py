@@ -15,7 +15,7 @@ from structlog.testing import capture_logs
 
 from cli.one_process.settings import folder_settings
 from common.adapters.disk_reserve import AMPLE_SECONDS
-from common.adapters.sql.accounts.audit import SqlAuditLog, write_entries
+from common.adapters.sql.accounts.audit import AuditLog, write_entries
 from common.adapters.sql.images.hiding import takedowns
 from common.domain.accounts.principal import Principal, pseudonym
 from common.ports import Stores
@@ -112,7 +112,7 @@ def by(actor, target, *actions):
 @pytest.fixture
 def entries(monkeypatch):
     stored = []
-    add_entries = SqlAuditLog.add_entries
+    add_entries = AuditLog.add_entries
 
     async def add_and_note(self, new):
         await add_entries(self, new)
@@ -122,7 +122,7 @@ def entries(monkeypatch):
         await write_entries(connection, new)
         stored.extend(new)
 
-    monkeypatch.setattr(SqlAuditLog, "add_entries", add_and_note)
+    monkeypatch.setattr(AuditLog, "add_entries", add_and_note)
     monkeypatch.setattr(takedowns, "write_entries", write_and_note)
     return stored
 
@@ -322,7 +322,7 @@ async def test_deletion_is_recorded_if_the_request_is_cancelled(site, monkeypatc
 
 async def test_failed_write_keeps_the_change_and_logs_hashes(site, monkeypatch):
     image = await site.image()
-    monkeypatch.setattr(SqlAuditLog, "add_entries", unavailable)
+    monkeypatch.setattr(AuditLog, "add_entries", unavailable)
 
     with capture_logs() as logs:
         await site.send("DELETE", f"{IMAGES}/{image}")

@@ -17,16 +17,16 @@ from minio import Minio
 from cli.installation import run_with_ports
 from cli.one_process.settings import folder_settings, locking_data_folder
 from cli.server.gateway import _verify_database
+from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.schema import transfer
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.settings import load
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.events.event import ALL_TYPES
 from common.domain.images.change import Change
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.key_state import Trashed
 from common.errors import WrongConfiguration
-from common.ports.audit_log import AuditFilter
-from common.ports.event_log import BEGINNING
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
 from tests.support.api.webhooks import webhook

@@ -30,10 +30,10 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql.jobs import mark_queued
 from common.config.settings import Settings, load
 from common.domain.accounts.principal import Principal
+from common.domain.jobs.completion import MAX_BATCH
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import JobMessage
 from common.domain.jobs.report import Tally
-from common.ports.job_store import MAX_BATCH
 from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports
 from gateway.app import create_app

@@ -13,7 +13,7 @@ from tests.support.servers.databases import sqlite_database
 async def test_a_lock_explains_missing_reports_until_the_workers_have_had_time_to_report(tmp_path, monkeypatch):
     monkeypatch.setattr("common.adapters.sql.connections.sqlite_lock.WAIT_SECONDS", 0)
     database = Database(sqlite_database(tmp_path), 1, 30)
-    store = reports.SqlReportStore(database)
+    store = reports.ReportStore(database)
     try:
         with closing(sqlite3.connect(tmp_path / "images.db", isolation_level=None)) as other:
             assert not (await store.figures()).is_locked

@@ -22,10 +22,10 @@ from common.adapters.sql.images.tables import FOLDERS, IMAGES, RENDITIONS
 from common.adapters.sql.schema.metadata import METADATA
 from common.adapters.sql.schema.migrate import config_for, current_revision, head_revision, upgrade
 from common.domain.images.image import IdempotencyKey
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import jobs_of
 from common.errors import NotMigrated, Unavailable
-from common.ports.catalog import ListFilter
 from tests.support.rows.builders import image, several
 from tests.support.rows.earlier_rows import add_old_row, insert_row, old_row, old_table, on
 from tests.support.rows.image_stores import HOUR

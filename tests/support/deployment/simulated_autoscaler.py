@@ -14,10 +14,10 @@ from types import SimpleNamespace
 
 import yaml
 
+from common.adapters.sql.jobs.upkeep import Backlog
 from common.domain.jobs.job import Lane
 from common.domain.jobs.report import Tally
 from common.observability.telemetry import UNFINISHED, WORKERS_WANTED
-from common.ports.upkeep import Backlog
 from tests.support.rows.reports import NOW
 from tests.support.virtual_time import now
 from tests.support.worlds.fakes import FakeBlobStore

@@ -8,24 +8,23 @@ from itertools import count
 from uuid import UUID
 
 from common import errors
+from common.adapters.sql.events.log import BEGINNING
 from common.domain.events.event import ALL_TYPES
 from common.domain.images.change import Change
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import IdempotencyKey, Image, OriginCopy, Priority, Upload
 from common.domain.images.image_edit import delete_name, remove_name
 from common.domain.images.key_state import holding
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.remake import end_remake, request_remake, request_repair, swap_result
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition, Result
 from common.domain.images.reservation import reserve
+from common.domain.jobs.completion import Completion
 from common.domain.jobs.job import Lane, new_job
 from common.domain.jobs.job_selection import JobSelection
 from common.domain.sources.fetch import Finding
-from common.domain.sources.variant import VariantId
+from common.domain.sources.variant import VariantId, VariantUse
 from common.ports.blob_store import Bucket
-from common.ports.catalog import ListFilter
-from common.ports.event_log import BEGINNING
-from common.ports.job_store import Completion
-from common.ports.variant_store import VariantUse
 from common.usecases.finish_deletion import finish_due_deletions
 from tests.support.histories import shown
 from tests.support.histories.steps import NAMES, OWNERS, TAGS

@@ -8,8 +8,7 @@ from datetime import UTC, datetime
 
 from common.adapters.files.store import FileBlobStore
 from common.domain.images.image import Priority
-from common.domain.sources.variant import VariantId
-from common.ports.variant_store import VariantUse
+from common.domain.sources.variant import VariantId, VariantUse
 from gateway.images.delete_image import delete_image
 from gateway.images.remake_rendition import remake_rendition
 from tests.support.servers.databases import opened, sqlite_database

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from sqlalchemy import Column, MetaData, Table, literal_column, select
 from sqlalchemy.dialects import sqlite
 
-from common.adapters.sql.accounts.quotas import SqlQuotaStore
+from common.adapters.sql.accounts.quotas import QuotaStore
 from common.adapters.sql.accounts.tickets import SELECT_TICKETS, to_ticket
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.prepared import PreparedStatement
@@ -110,7 +110,7 @@ class MemoryStores(AllStores):
     def __init__(self, *clock):
         database = MemoryDatabase(*clock)
         stores = {name: _StoreOn(store, database) for name, store in _shared_stores().items()}
-        stores["quotas"] = SqlQuotaStore(database)  # it caches rows
+        stores["quotas"] = QuotaStore(database)  # it caches rows
         super().__init__(database, **stores)
 
     def _owner_of(self, name):

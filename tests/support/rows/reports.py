@@ -3,8 +3,8 @@
 from datetime import UTC, datetime, timedelta
 
 from common.domain.ids import uuid7
+from common.domain.jobs.figures import Figures, JobCounts, Minute
 from common.domain.jobs.report import Report
-from common.ports.report_store import Figures, JobCounts, Minute
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 

@@ -14,7 +14,7 @@ ADAPTERS = (
     "redis",
     "redis.rate_limiter",
     "sql.accounts.store",
-    "sql.images.catalog",
+    "sql.images.listing.catalog",
     "sql.images.store",
     "sql.jobs.reports",
     "sql.jobs.store",

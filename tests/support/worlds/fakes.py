@@ -11,6 +11,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 from uuid import UUID
 
+from common.adapters.sql.events.log import BEGINNING
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
@@ -22,7 +23,6 @@ from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import BlobNotFound, EventsExpired, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head
-from common.ports.event_log import BEGINNING
 
 
 class FakeEventLog:

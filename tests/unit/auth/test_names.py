@@ -8,9 +8,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.domain.accounts.audit import Action
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.accounts.names import fold_case, name_in
 from common.domain.accounts.principal import COMMAND, Principal
-from common.ports.audit_log import AuditFilter
 from common.usecases.record_action import record_image_action
 from gateway.accounts.remember_names import NameRecorder
 from tests.support.rows.builders import image

@@ -3,20 +3,20 @@
 import asyncio
 import inspect
 from contextlib import asynccontextmanager
-from dataclasses import fields
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 
 from common.domain.accounts.payer import Payer
 from common.errors import Overloaded
-from common.ports import Stores
 from common.ports.blob_store import BlobStore
+from common.wiring import sql_stores
 from gateway.admission import Limit, Shares
 from gateway.paid_ports import one_slot, paid_ports
 from gateway.port_slots import POOLS, Pool
 
-PORTS = {each.name: each.type for each in fields(Stores)} | {"blobs": BlobStore}
+PORTS = vars(sql_stores(MagicMock())) | {"blobs": BlobStore}
 ALICE = Payer("alice")
 
 

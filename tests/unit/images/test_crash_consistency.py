@@ -18,6 +18,14 @@ from pathlib import Path
 import pytest
 
 from cli.pictures.failed.find_jobs import FailedFilter, find_failed
+from common.adapters.sql.images.hiding.hidden_files import HiddenFileStore
+from common.adapters.sql.images.keys.image_keys import ImageKeyStore
+from common.adapters.sql.images.listing.catalog import Catalog
+from common.adapters.sql.images.pictures.renditions import RenditionStore
+from common.adapters.sql.images.store import ImageStore
+from common.adapters.sql.jobs.dispatch import DispatchStore
+from common.adapters.sql.jobs.store import JobStore
+from common.adapters.sql.jobs.upkeep import Upkeep
 from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import Image
@@ -30,15 +38,7 @@ from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted,
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, BlobStore, Bucket
 from common.ports.broker import DeadLetters, JobQueue, QueueGauge
-from common.ports.catalog import Catalog
-from common.ports.dispatch_store import DispatchStore
-from common.ports.hidden_file_store import HiddenFileStore
-from common.ports.image_key_store import ImageKeyStore
-from common.ports.image_store import ImageStore
-from common.ports.job_store import JobStore
-from common.ports.rendition_store import RenditionStore
 from common.ports.status_cache import StatusCache, StatusNotifier
-from common.ports.upkeep import Upkeep
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.add_rendition import add_rendition
 from gateway.images.change_image import change_image

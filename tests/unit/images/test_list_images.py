@@ -7,9 +7,9 @@ import pytest
 
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.errors import Forbidden
-from common.ports.catalog import ListFilter
 from gateway.images.delete_image import delete_image
 from gateway.images.list_images import Page, list_images
 from tests.support.worlds.world import ADMIN, ALICE, BOB, World

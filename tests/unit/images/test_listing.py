@@ -9,8 +9,8 @@ import httpx
 import pytest
 
 from common.domain.ids import uuid7
+from common.domain.images.list_filter import ListFilter
 from common.errors import InvalidParameter
-from common.ports.catalog import ListFilter
 from gateway.requests.cursors import cursor_of, position_in
 from tests.support.api.gateway import ADMIN, ALICE, BOB, MOMENT, World, slug, unavailable
 from tests.support.rows.builders import image

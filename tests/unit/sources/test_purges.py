@@ -8,11 +8,11 @@ from unittest.mock import patch
 import httpx
 import pytest
 
+from common.adapters.sql.events.log import BEGINNING
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.delivery.cache_tags import key_tag
 from common.domain.images.rendition import FailureCode
 from common.errors import ImageNotFound, PictureRefused, Unavailable
-from common.ports.event_log import BEGINNING
 from gateway.app import create_app
 from gateway.sources import purge_path
 from tests.support.api.gateway import ADMIN, ALICE, BOB, slug

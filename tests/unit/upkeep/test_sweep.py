@@ -19,11 +19,10 @@ from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.set_aside import parse_key
 from common.domain.jobs.job import Job
-from common.domain.sources.variant import VariantId
+from common.domain.sources.variant import VariantId, VariantUse
 from common.errors import Full, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.variant_store import VariantUse
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.mark_store import is_marker
 from gateway.images.delete_image import delete_image

@@ -8,9 +8,9 @@ import pytest
 from cli.server.doctor.examine_retention import examine_retention
 from cli.server.doctor.finding import Grade
 from common.config.settings import Settings
+from common.domain.accounts.audit_filter import AuditFilter
 from common.domain.images.change import Change
 from common.domain.images.rendition import ImageStatus
-from common.ports.audit_log import AuditFilter
 from tests.support.rows.audit_entries import an_entry
 from tests.support.worlds.world import World
 from worker.app import upkeep_policy

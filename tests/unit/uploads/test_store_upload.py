@@ -11,10 +11,10 @@ import pytest
 from sqlalchemy.exc import IntegrityError
 
 from common.domain.images.image import Priority
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.domain.processings.processing import parse
 from common.errors import IdempotencyMismatch, ImageNotFound, QuotaExceeded, Unavailable
-from common.ports.catalog import ListFilter
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image

@@ -1,7 +1,4 @@
-"""The rows of API keys.
-
-See ApiKeyStore in common/ports/api_key_store.py.
-"""
+"""The rows of API keys."""
 
 from dataclasses import asdict
 from datetime import date, datetime
@@ -17,22 +14,37 @@ _K = API_KEYS.c
 _ALL = select(API_KEYS).where(_K.role.in_([role.value for role in Role]))
 
 
-class SqlApiKeyStore:
+class ApiKeyStore:
+    """The API keys that an operator has made and not revoked."""
+
     def __init__(self, database: Database) -> None:
         self._db = database
 
     async def add_api_key(self, key: ApiKey) -> bool:
+        """Stores the key.
+
+        Returns False and changes nothing if its name is taken.
+        """
         new = self._db.insert(API_KEYS).values(asdict(key)).on_conflict_do_nothing(index_elements=[_K.name])
         return (await self._db.execute(new)).rowcount == 1
 
     async def all_api_keys(self) -> list[ApiKey]:
+        """Returns the keys, expired ones too, sorted by name.
+
+        Leaves out a key whose role only a later version knows.
+        """
         rows = (await self._db.execute(_ALL)).mappings()
         return sorted((ApiKey(**{**row, "role": Role(row["role"])}) for row in rows), key=lambda key: key.name)
 
     async def remove_api_key(self, name: str) -> bool:
+        """Returns False if no key has this name."""
         return (await self._db.execute(delete(API_KEYS).where(_K.name == name))).rowcount == 1
 
     async def note_api_key_use(self, secret_hash: str, day: date) -> None:
+        """Sets the day of the key's last use, unless a later one is stored.
+
+        Ignores an unknown hash.
+        """
         is_older = _K.last_used_on.is_(None) | (_K.last_used_on < day)
         await self._db.execute(update(API_KEYS).where(_K.secret_hash == secret_hash, is_older).values(last_used_on=day))
 

@@ -1,7 +1,4 @@
-"""The audit trail.
-
-See AuditLog in common/ports/audit_log.py.
-"""
+"""The audit trail."""
 
 from collections.abc import Sequence
 from dataclasses import asdict
@@ -16,20 +13,29 @@ from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.index_order import LeadingKey
 from common.domain.accounts.audit import Action, AuditEntry, hash_filename, hash_key
-from common.ports.audit_log import AuditFilter, AuditPosition
+from common.domain.accounts.audit_filter import AuditFilter, AuditPosition
 
 _A = AUDIT_ENTRIES.c
 
 
-class SqlAuditLog:
-    is_on = True
+class AuditLog:
+    """Stores and finds entries. An erasure changes them through `AccountStore`.
 
-    def __init__(self, database: Database, *, keeps_picture_names: bool = True) -> None:
+    Attributes:
+        is_on: Whether new entries are kept. A store that writes them with its own change must be told so.
+        keeps_picture_names: Whether new entries may hold the hashes of a picture's file name and keys.
+    """
+
+    def __init__(self, database: Database, *, is_on: bool = True, keeps_picture_names: bool = True) -> None:
         self._db = database
-        self.keeps_picture_names = keeps_picture_names
+        self.is_on = is_on
+        self.keeps_picture_names = is_on and keeps_picture_names
         self._inserting = database.prepared(insert(AUDIT_ENTRIES).inline())
 
     async def add_entries(self, entries: Sequence[AuditEntry]) -> None:
+        """Stores up to 2,900 entries with one statement, or none if the trail is switched off."""
+        if not self.is_on:
+            return
         rows = [asdict(entry) for entry in entries]
         if len(rows) == 1:
             await self._db.rows(self._inserting, rows[0])
@@ -37,6 +43,7 @@ class SqlAuditLog:
             await self._db.execute(insert(AUDIT_ENTRIES).values(rows))
 
     async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
+        """Returns the entries before that position, newest first."""
         named = {"target": only.targets, "account": only.accounts, "actor": only.actors}
         filters = {name: values for name, values in named.items() if values}
         found: set[AuditEntry] = set()
@@ -47,6 +54,7 @@ class SqlAuditLog:
         return sorted(found, key=lambda entry: (entry.at, entry.id), reverse=True)[:limit]
 
     async def forget_entries(self, before: datetime, limit: int) -> int:
+        """Removes up to `limit` entries from before that time, and returns how many."""
         oldest = select(_A.id).where(_A.at < before).order_by(_A.at).limit(limit)
         return (await self._db.execute(delete(AUDIT_ENTRIES).where(_A.id.in_(oldest)))).rowcount
 

@@ -1,7 +1,4 @@
-"""People's names.
-
-See NameStore in common/ports/name_store.py.
-"""
+"""People's names, by their tokens' `sub`."""
 
 import sys
 from collections.abc import Collection
@@ -22,11 +19,24 @@ _N = NAMES.c
 _CHECK_EVERY = timedelta(days=1)
 
 
-class SqlNameStore:
-    def __init__(self, database: Database) -> None:
+class NameStore:
+    """Stores and finds names. An erasure removes a name through `AccountStore`.
+
+    Without `is_on`, it remembers and finds no names, even before upkeep has removed the stored ones.
+    """
+
+    def __init__(self, database: Database, *, is_on: bool = True) -> None:
         self._db = database
+        self._is_on = is_on
 
     async def remember_name(self, subject: str, name: str, account: str | None = None) -> bool:
+        """Stores the name for KEEP_NAMES_FOR, with the account that the person works in, by default their own.
+
+        An erasure of the subject or of the account removes it. During one, and in the day after, this only returns
+        False.
+        """
+        if not self._is_on:
+            return False
         account = account or subject
         since = self._db.after(-KEEP_ERASURES_FOR)
         not_erased = [~is_erased(literal(each), literal(name_digest(each)), since) for each in (subject, account)]
@@ -44,10 +54,19 @@ class SqlNameStore:
         return bool((await self._db.execute(storing)).rowcount)
 
     async def names_of(self, subjects: Collection[str]) -> dict[str, str]:
+        """Returns the known names of up to 30,000 subjects."""
+        if not self._is_on:
+            return {}
         rows = await self._db.scan(select(_N.subject, _N.name).where(_N.subject.in_(subjects)))
         return {row.subject: row.name for row in rows}
 
     async def find_names(self, beginning: str, limit: int) -> dict[str, str]:
+        """Returns the first `limit` subjects whose names begin so in any letter case, in the order of the names.
+
+        A short id also finds the UUIDs that begin with it.
+        """
+        if not self._is_on:
+            return {}
         first = fold_case(beginning)
         is_match: ColumnElement[bool] = _N.folded.between(first, first + chr(sys.maxunicode))
         if is_short_id(beginning):
@@ -59,6 +78,11 @@ class SqlNameStore:
         }
 
     async def expire_names(self, now: datetime, limit: int) -> int:
+        """Checks up to `limit` names that are due, and returns how many.
+
+        A name is removed unless its subject owns images or has audit entries. In that case, it is due again a day
+        later.
+        """
         due = (
             (await self._db.scan(select(_N.subject).where(_N.due_at < now).order_by(_N.due_at).limit(limit)))
             .scalars()
@@ -71,6 +95,7 @@ class SqlNameStore:
         return len(due)
 
     async def forget_names(self, limit: int) -> int:
+        """Removes up to `limit` names, whatever their age, and returns how many."""
         return (await self._db.execute(delete(NAMES).where(_N.subject.in_(select(_N.subject).limit(limit))))).rowcount
 
 

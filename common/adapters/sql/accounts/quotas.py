@@ -1,7 +1,4 @@
-"""The rows of accounts' own quotas.
-
-See QuotaStore in common/ports/quota_store.py.
-"""
+"""The rows of accounts' own quotas."""
 
 import asyncio
 from collections.abc import Sequence
@@ -20,7 +17,9 @@ MAX_PRELOADED = 200
 _Q = QUOTAS.c
 
 
-class SqlQuotaStore:
+class QuotaStore:
+    """The quotas that replace MAX_STORED_BYTES for single accounts. All are in bytes."""
+
     def __init__(self, database: Database) -> None:
         self._db = database
         self._first = database.prepared(select(QUOTAS).limit(MAX_PRELOADED + 1))
@@ -29,6 +28,10 @@ class SqlQuotaStore:
         self._cache: Cache[str | None, dict[str, int]] = Cache(MAX_CACHED_ACCOUNTS, CACHED_SECONDS)
 
     async def set_quota(self, account: str, max_stored_bytes: int | None) -> None:
+        """Sets the account's own quota.
+
+        None removes it.
+        """
         if max_stored_bytes is None:
             await self._db.execute(delete(QUOTAS).where(_Q.account == account))
         else:
@@ -39,10 +42,15 @@ class SqlQuotaStore:
         self._cache.discard(None)
 
     async def own_quotas(self, accounts: Sequence[str]) -> dict[str, int]:
+        """Returns the present quota of each of these accounts that has its own."""
         rows = await self._db.execute(select(QUOTAS).where(_Q.account.in_(accounts)))
         return {row.account: row.max_stored_bytes for row in rows}
 
     async def quota_of(self, account: str, default: int | None) -> int | None:
+        """Returns the account's own quota, or else `default`.
+
+        The value is cached for less than 5 seconds.
+        """
         quotas = self._cache.get(None)
         if quotas is None or len(quotas) > MAX_PRELOADED:
             quotas = self._cache.get(account)
@@ -51,6 +59,7 @@ class SqlQuotaStore:
         return quotas.get(account, default)
 
     async def preload_quotas(self) -> None:
+        """Caches all quotas if there are few, so that `quota_of` needs no query for any account."""
         await self._load(None)
 
     async def _load(self, account: str | None) -> dict[str, int]:

@@ -1,7 +1,4 @@
-"""Lists accounts, and removes their rows.
-
-See AccountStore in common/ports/account_store.py.
-"""
+"""Lists accounts, and removes their rows."""
 
 import json
 from collections.abc import Sequence
@@ -41,12 +38,20 @@ _ANONYMOUS: dict[Table, dict[str, str | None]] = {
 }
 
 
-class SqlAccountStore:
+class AccountStore:
+    """Accounts as a whole. An account has no row of its own: it is the owner that other rows name.
+
+    The methods that take a `limit` and an account find nothing unless that account is being erased.
+
+    So a worker that is late can't delete what the account has stored after its erasure.
+    """
+
     def __init__(self, database: Database) -> None:
         self._db = database
         self._erasures = database.prepared(select(ERASURES))
 
     async def accounts(self, after: str | None, limit: int) -> Sequence[str]:
+        """Returns up to `limit` accounts that have images, also in the trash, in the database's order of texts."""
         # A query for each account skips its other rows in the index. DISTINCT would read them all.
         first = select(_C.owner).where(~_C.deleted).order_by(_C.owner).limit(1)
         found: list[str] = []
@@ -56,6 +61,10 @@ class SqlAccountStore:
         return found
 
     async def has_data(self, account: str) -> bool:
+        """Whether anything of the account is stored.
+
+        That is a name, image, ticket, webhook, API key, quota, audit entry or any event but `image.deleted`.
+        """
         records = _records_of(account)
         conditions = [
             _C.owner == account,
@@ -67,6 +76,10 @@ class SqlAccountStore:
         return await self._is_true(or_(*(exists().where(each) for each in conditions), is_in_trail(account)))
 
     async def begin_erasure(self, account: str) -> None:
+        """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
+
+        The webhooks for everybody that it has created become its own, so they get no more events of others.
+        """
         new = self._db.insert(ERASURES).values(account=account, began_at=self._db.current_time())
         async with self._db.transaction() as connection:
             await connection.execute(new.on_conflict_do_nothing(index_elements=[ERASURES.c.account]))
@@ -77,9 +90,14 @@ class SqlAccountStore:
             await _narrow_webhooks(connection, account)
 
     async def erasures(self) -> dict[str, datetime]:
+        """Returns the accounts that are being erased, and since when by the store's clock."""
         return {row["account"]: row["began_at"] for row in await self._db.rows(self._erasures, {})}
 
     async def mark_images_deleted(self, account: str, limit: int, due_in: timedelta) -> list[DeletedImage]:
+        """Does what `ImageStore.mark_deleted` does for up to `limit` images.
+
+        Skips locked ones.
+        """
         # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all older images of
         # others.
         is_owned = _C.owner.between(account, account) if self._db.is_postgres else _C.owner == account
@@ -91,14 +109,20 @@ class SqlAccountStore:
             return await mark_many_deleted(self._db, connection, locked.all(), due_in)
 
     async def has_jobs(self, account: str) -> bool:
+        """Whether an image or an unfinished deletion is left."""
         return await self._is_true(exists().where(_C.owner == account) | exists().where(DELETIONS.c.owner == account))
 
     async def has_untried_deletions(self, account: str) -> bool:
+        """Whether an enabled webhook of the account still awaits its first attempt at announcing a removal.
+
+        Those events are `image.deleted` and `image.invalidated`.
+        """
         is_untried = _D.due_at.is_not(None) & (_D.attempts == 0) & _TELLS_OF_DELETION & (_D.owner == account)
         is_receiver = (_W.owner == account) & is_active(self._db)
         return await self._is_true(exists().where(is_receiver, _D.webhook_id == _W.id, is_untried))
 
     async def tickets_of(self, account: str, limit: int) -> Sequence[Ticket]:
+        """Returns up to `limit` tickets and direct uploads."""
         rows = await self._db.scan(SELECT_TICKETS.where(TICKETS.c.owner == account, _is_erasing(account)).limit(limit))
         return [to_ticket(row) for row in rows.mappings()]
 
@@ -106,6 +130,15 @@ class SqlAccountStore:
         await self._db.execute(delete(TICKETS).where(TICKETS.c.id.in_([ticket.id for ticket in tickets])))
 
     async def remove_records(self, account: str, limit: int) -> int:
+        """Removes and counts up to `limit` rows of a kind.
+
+        The kinds are API or idempotency keys, names, quotas, webhooks, deliveries and events.
+
+        The names are the account's own, and those last seen with it.
+        The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids.
+        Audit entries about the account go too. Those that it made elsewhere get an `erased_actor`, and also count.
+        So do an admin's takedowns and the paths' closed files, which stay without any name.
+        """
         async with self._db.transaction() as connection:
             if await connection.scalar(select(_is_erasing(account))) and (
                 count := await erase_entries(connection, account, limit)
@@ -130,9 +163,19 @@ class SqlAccountStore:
         return 0
 
     async def wipe_free_space(self) -> None:
+        """Makes removed rows unreadable in the files of a database that this program keeps itself.
+
+        Writers wait meanwhile.
+        """
         await self._db.rewrite_files()
 
     async def end_erasure(self, account: str, began_at: datetime) -> None:
+        """Ends the erasure that began at that time.
+
+        A digest of the name and the time stay, for `check_writer`.
+
+        It also erases the audit entries that have arrived since `remove_records`.
+        """
         ending = delete(ERASURES).where(ERASURES.c.account == account, ERASURES.c.began_at == began_at)
         async with self._db.transaction() as connection:
             if (await connection.execute(ending)).rowcount:
@@ -142,9 +185,14 @@ class SqlAccountStore:
                 await self._remember(connection, account)
 
     async def check_writer(self) -> None:
+        """Checks that the running request hasn't overlapped its account's erasure, or raises AccountErasing.
+
+        Every write to the database does this by itself. Call it for a write to another service.
+        """
         await self._db.check_writer()
 
     async def forget_erasures(self, keep_for: timedelta) -> None:
+        """Removes the digests of the erasures that ended longer ago."""
         await self._db.execute(delete(RECENT_ERASURES).where(RECENT_ERASURES.c.erased_at <= self._db.after(-keep_for)))
 
     async def _remember(self, connection: AsyncConnection, account: str) -> None:

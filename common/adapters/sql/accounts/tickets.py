@@ -1,7 +1,4 @@
-"""The rows of tickets.
-
-See TicketStore in common/ports/ticket_store.py.
-"""
+"""The rows of tickets."""
 
 import json
 from collections.abc import Callable, Sequence
@@ -32,13 +29,28 @@ _LOCK = SELECT_TICKETS.where(_IS_IT).with_for_update(of=TICKETS)
 _CHANGE = update(TICKETS).where(_IS_IT)
 
 
-class SqlTicketStore:
+class TicketStore:
+    """Stores tickets.
+
+    A ticket counts as expired as soon as its API key is removed or expires.
+    `ImageStore.add` uses a ticket in the transaction that stores the image.
+    """
+
     def __init__(self, database: Database) -> None:
         self._db = database
         self._adding_ticket = database.prepared(insert(TICKETS))
         self._ticket_by_id = database.prepared(SELECT_TICKETS.where(_IS_IT))
 
     async def add_ticket(self, ticket: Ticket, max_stored_bytes: int | None = None) -> None:
+        """Stores a new ticket.
+
+        With `max_stored_bytes`, raises TooManyTickets if the owner's tickets exceed their budget (see TicketUsage),
+        even without the expired ones, which it forgets if that helps. If they are crowded, it forgets those that
+        expired more than LATE_UPLOADS ago, except completed direct uploads.
+
+        For a direct upload, also raises QuotaExceeded if the owner would have more than `max_stored_bytes` with its
+        file and those of their other direct uploads that can still be completed.
+        """
         if max_stored_bytes is None:
             await self._db.rows(self._adding_ticket, _to_row(ticket))
             return
@@ -65,33 +77,52 @@ class SqlTicketStore:
         return (_T.expires_at <= self._db.current_time()) | _HAS_KEY_ENDED
 
     async def ticket(self, ticket_id: UUID) -> Ticket | None:
+        """Returns the ticket, also if it has expired."""
         row = first_or_none(await self._db.rows(self._ticket_by_id, {"of_ticket": ticket_id}))
         return to_ticket(row) if row else None
 
     async def ticket_with(self, secret_hash: str) -> Ticket | None:
+        """Returns the ticket, also if it has expired."""
         return first_as(
             to_ticket, (await self._db.execute(SELECT_TICKETS.where(_T.secret_hash == secret_hash))).mappings()
         )
 
     async def open_tickets_of(self, key: ApiKey) -> Sequence[UUID]:
+        """Returns the ids of the key's tickets whose time isn't over, the oldest first.
+
+        The key may be removed already. Leaves out completed direct uploads.
+        """
         is_open = (_T.expires_at > self._db.current_time()) & ~_IS_COMPLETED
         found = select(_T.id).where(_T.owner == key.account, _T.key_hash == key.secret_hash, is_open).order_by(_T.id)
         return (await self._db.scan(found)).scalars().all()
 
     async def delete_ticket(self, ticket_id: UUID) -> None:
+        """Marks the ticket as deleted, and ends its time now at the latest.
+
+        It is then forgotten like any expired one.
+        """
         now = self._db.current_time()
         end = case((_T.expires_at > now, now), else_=_T.expires_at)
         await self._db.execute(update(TICKETS).where(_T.id == ticket_id).values(is_deleted=True, expires_at=end))
 
     async def reserve_upload(self, ticket_id: UUID, image_id: UUID, filename: str) -> None:
+        """Uses up one upload for an image that isn't stored yet.
+
+        Storing it doesn't count again. Raises TicketExpired.
+        """
         async with self._db.transaction() as connection:
             await use_ticket(connection, ticket_id, image_id, filename)
 
     async def release_upload(self, ticket_id: UUID, image_id: UUID) -> None:
+        """Undoes `reserve_upload`, for an image that will never be stored.
+
+        Raises TicketExpired if the ticket is gone.
+        """
         async with self._db.transaction() as connection:
             await _change_uses(connection, ticket_id, lambda ticket: ticket.without(image_id))
 
     async def forget_tickets(self, keep_for: timedelta, limit: int) -> int:
+        """Deletes up to `limit` tickets that expired more than `keep_for` ago, and returns how many."""
         old = select(_T.id).where(_T.expires_at <= self._db.after(-keep_for)).limit(limit)
         return (await self._db.execute(delete(TICKETS).where(_T.id.in_(old)))).rowcount
 

@@ -3,11 +3,12 @@
 Claims have to skip those versions.
 """
 
+from dataclasses import dataclass
+
 from sqlalchemy import text
 
 from common.adapters.sql.columns import first_as
 from common.adapters.sql.connections.database import Database
-from common.ports.image_store import OpenSnapshot
 
 # The age is in transactions, because a restricted role can't see when another role's transaction began.
 # A snapshot counts in this database, or in none, as a replica's does. A vacuum's doesn't count.
@@ -23,6 +24,20 @@ _OLDEST = text("""
         AND usename IS NOT NULL AND pid <> pg_backend_pid() AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
     ORDER BY delays_events DESC, age_transactions DESC, is_write DESC LIMIT 1
 """)
+
+
+@dataclass(frozen=True, slots=True)
+class OpenSnapshot:
+    """A database session with an open snapshot.
+
+    `age_transactions`: how many writing transactions have begun since.
+    """
+
+    pid: int
+    role: str
+    application: str
+    age_transactions: int
+    delays_events: bool  # an event has waited a minute for its transaction to end
 
 
 async def oldest_snapshot(db: Database) -> OpenSnapshot | None:

@@ -5,12 +5,12 @@ this commits.
 """
 
 import asyncio
+from dataclasses import dataclass
 from uuid import uuid4
 
 from sqlalchemy import text
 
 from common.adapters.sql.connections.database import Database
-from common.ports.upkeep import Standby
 
 _NAMES = text(
     "SELECT current_setting('synchronous_standby_names') WHERE current_setting('synchronous_commit') NOT IN ('off', "
@@ -18,6 +18,17 @@ _NAMES = text(
 )
 # Only a transaction that has changed a table waits for the standby.
 _WRITES = text("INSERT INTO chores (name, due_at) VALUES (:name, now())"), text("DELETE FROM chores WHERE name = :name")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Standby:
+    """The standbys that commits wait for, and whether a commit was confirmed.
+
+    `names` has them as the server's configuration does.
+    """
+
+    names: str
+    confirms: bool
 
 
 async def probe_standby(db: Database, seconds: float) -> Standby | None:

@@ -22,7 +22,9 @@ from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.images.image import Upload
 from common.errors import EventsExpired, Unavailable
-from common.ports.event_log import BEGINNING
+
+# The position before the first event.
+BEGINNING = UUID(int=0)
 
 _C = EVENTS.c
 _position = tuple_(_C.position, _C.id)
@@ -32,12 +34,25 @@ _IS_INVALIDATION = text("type = 'image.invalidated'")
 _IS_OUTCOME = text("type <> 'image.invalidated'")
 
 
-class SqlEventLog:
+class EventLog:
+    """The events, in an order that never changes: once a reader has seen an event, none appears before it.
+
+    The store writes an event in the same transaction that changes the image. Readers may see it a moment later.
+    A reader's position is the id of the last event that they have seen, or BEGINNING.
+    `owner`: whose events to read; None means everybody's. `types`: the only types that the reader sees.
+    """
+
     def __init__(self, database: Database) -> None:
         self._db = database
         self._order = EventOrder(database)
 
     async def restore_order(self) -> None:
+        """Puts old events before new ones, if the database has moved to another server.
+
+        Otherwise it is one quick query.
+
+        The methods that read do that too. If there are many events, they raise Unavailable until all are in order.
+        """
         while not await self._order.restore():
             pass
 
@@ -46,10 +61,18 @@ class SqlEventLog:
             raise Unavailable("database", "it has moved to another server, and its events are being put in order")
 
     async def add_invalidation(self, owner: str, image_id: UUID | None, keys: Sequence[str]) -> None:
+        """Writes `image.invalidated` for a purge of the owner's image keys.
+
+        `image_id`: None if the path has no image.
+
+        The stores write it themselves when they trash, restore, move, replace, hide or delete an image, or change its
+        focus.
+        """
         async with self._db.transaction() as connection:
             await write_invalidation(self._db, connection, owner, image_id or NO_IMAGE, keys)
 
     async def latest_event(self, owner: str | None, types: Collection[EventType] = DEFAULT_TYPES) -> UUID:
+        """Returns the position after which only new events follow."""
         await self._require_order()
         latest = (
             self._visible(_of_types(select(_C.id), types), owner)
@@ -66,6 +89,11 @@ class SqlEventLog:
         keep_for: timedelta,
         types: Collection[EventType] = DEFAULT_TYPES,
     ) -> Sequence[Event]:
+        """Returns the next events, up to `limit`, or none if there are no new ones.
+
+        Raises EventsExpired if the position isn't one of these events, or if the next one is older than `keep_for`,
+        because others between them may be gone.
+        """
         await self._require_order()
         is_old = (_C.created_at <= self._db.after(-keep_for)).label("is_old")
         following = _of_types(select(EVENTS, is_old), types).order_by(*_order(owner)).limit(limit)
@@ -94,6 +122,11 @@ class SqlEventLog:
         ]
 
     async def forget_events(self, keep_for: timedelta, limit: int) -> int:
+        """Deletes up to `limit` events that are older than `keep_for`, and returns how many.
+
+        Of each owner's old events, the last one of each type stays. It is the position of readers who have missed
+        nothing since.
+        """
         before = self._db.after(-keep_for)
         # With this limit, the search ends at the first event that isn't old.
         first_to_keep = (

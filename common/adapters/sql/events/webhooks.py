@@ -1,4 +1,4 @@
-"""Stores webhooks and deliveries: see common/ports/webhook_store.py.
+"""The rows of webhooks and deliveries.
 
 A trigger on `events` writes the deliveries.
 """
@@ -30,11 +30,25 @@ _is_known = _D.type.in_(KNOWN_EVENTS)
 _LOCK = 7_240_116
 
 
-class SqlWebhookStore:
+class WebhookStore:
+    """Stores webhooks and deliveries.
+
+    Each method is one transaction.
+
+    In the transaction that writes an event, the store adds a delivery for each enabled webhook that wants it. While a
+    webhook is disabled, its deliveries wait.
+
+    A webhook is paused as soon as its API key is removed or expires. It still gets deliveries, which wait.
+    """
+
     def __init__(self, database: Database) -> None:
         self._db = database
 
     async def add_webhook(self, webhook: Webhook, max_webhooks: int) -> None:
+        """Stores a new webhook.
+
+        Raises TooManyWebhooks if its owner has `max_webhooks` already.
+        """
         async with self._db.transaction() as connection:
             if self._db.is_postgres:  # SQLite has one writer at a time
                 await connection.execute(select(func.pg_advisory_xact_lock(_LOCK, func.hashtext(webhook.owner))))
@@ -50,6 +64,7 @@ class SqlWebhookStore:
         return first_as(_webhook, (await self._db.execute(found)).mappings())
 
     async def webhooks_of(self, owners: Collection[str] | None) -> Sequence[Webhook]:
+        """Returns the webhooks of these owners, or with None all, the oldest first."""
         found = _select_webhooks(self._db).order_by(_W.id)
         if owners is not None:
             found = found.where(_W.owner.in_(owners))
@@ -64,6 +79,11 @@ class SqlWebhookStore:
         enabled: bool | None = None,
         maker: Principal | None = None,
     ) -> Webhook | None:
+        """Changes what isn't None.
+
+        Enabling a webhook forgets why it was disabled. With `maker`, the webhook belongs to that caller's API key from
+        now on, or to no key if they have a token.
+        """
         changes: dict[str, Any] = {
             "url": url,
             "types": None if types is None else json.dumps(types),
@@ -84,17 +104,22 @@ class SqlWebhookStore:
             return first_as(_webhook, changed.mappings())
 
     async def remove_webhook(self, webhook_id: UUID) -> bool:
-        """Leaves its deliveries, of which there may be very many, until they are old."""
+        """Removes the webhook, and returns whether there was one.
+
+        Its deliveries, of which there may be very many, stay until they are old.
+        """
         removed = delete(WEBHOOKS).where(_W.id == webhook_id).returning(_W.id)
         return (await self._db.execute(removed)).one_or_none() is not None
 
     async def add_delivery(self, webhook_id: UUID, event: Event) -> Delivery:
+        """Adds a delivery that is due now."""
         columns = {name: getattr(event, name) for name in ("type", "image_id", "row_id", "owner", "created_at")}
         columns |= {"webhook_id": webhook_id, "event_id": event.id, "due_at": self._db.current_time()}
         added = insert(DELIVERIES).values(columns).returning(DELIVERIES)
         return _delivery((await self._db.execute(added)).mappings().one())
 
     async def deliveries(self, webhook_id: UUID, before: UUID | None, limit: int) -> Sequence[Delivery]:
+        """Returns up to `limit` deliveries before that event, the newest first."""
         found = (
             select(DELIVERIES).where(_D.webhook_id == webhook_id, _is_known).order_by(_D.event_id.desc()).limit(limit)
         )
@@ -103,14 +128,23 @@ class SqlWebhookStore:
         return [_delivery(row) for row in (await self._db.execute(found)).mappings()]
 
     async def retry_delivery(self, webhook_id: UUID, event_id: UUID) -> Delivery | None:
+        """Makes a delivery due now, whatever its status.
+
+        The end of an attempt that is under way doesn't undo that.
+        """
         again = update(DELIVERIES).where(_is(webhook_id, event_id))
         again = again.values(status=DeliveryStatus.PENDING, due_at=self._db.current_time()).returning(DELIVERIES)
         return first_as(_delivery, (await self._db.execute(again)).mappings())
 
     async def due_webhooks(self) -> Sequence[Webhook]:
+        """Returns the active webhooks that have deliveries due."""
         return [_webhook(row) for row in (await self._db.execute(select_due_webhooks(self._db))).mappings()]
 
     async def take_delivery(self, webhook_id: UUID, hold: timedelta) -> Delivery | None:
+        """Returns the delivery that has been due for longest, and counts an attempt.
+
+        In case the caller dies, it is due again after `hold`. Concurrent calls get different deliveries.
+        """
         now = self._db.current_time()
         # A CTE, because PostgreSQL may execute a subquery several times.
         oldest = _first_due(self._db, webhook_id).with_for_update(skip_locked=True).cte("oldest")
@@ -121,6 +155,7 @@ class SqlWebhookStore:
         return first_as(_delivery, (await self._db.execute(taken)).mappings())
 
     async def note_delivered(self, delivery: Delivery, status: int) -> None:
+        """Records that the receiver has the event."""
         done = self._end(delivery, DeliveryStatus.DELIVERED, None) | {"last_status": status, "last_error": None}
         async with self._db.connected() as connection:
             await connection.execute(update(DELIVERIES).where(_is(delivery.webhook_id, delivery.event.id)).values(done))
@@ -128,6 +163,10 @@ class SqlWebhookStore:
             await connection.execute(update(WEBHOOKS).where(was_failing).values(failing_since=None))
 
     async def note_failed(self, delivery: Delivery, status: int | None, error: str, due_in: timedelta | None) -> None:
+        """Records a failed attempt.
+
+        Without `due_in`, it was the last one. Changes nothing if there was another attempt since.
+        """
         end = self._end(delivery, DeliveryStatus.FAILED if due_in is None else DeliveryStatus.PENDING, due_in)
         is_latest = (_D.attempts == delivery.attempts) & (_D.status == DeliveryStatus.PENDING)
         failed = update(DELIVERIES).where(_is(delivery.webhook_id, delivery.event.id), is_latest)
@@ -153,6 +192,10 @@ class SqlWebhookStore:
         }
 
     async def disable_webhook(self, webhook_id: UUID, reason: str, failing_for: timedelta | None = None) -> bool:
+        """Disables a webhook.
+
+        With `failing_for`, only if all attempts have failed for so long. Returns whether it was enabled.
+        """
         disabled = update(WEBHOOKS).where(_W.id == webhook_id, _W.enabled).values(enabled=False, disabled_reason=reason)
         if failing_for is not None:
             disabled = disabled.where(_W.failing_since <= self._db.after(-failing_for))

@@ -1,4 +1,4 @@
-"""The EmbeddedStore in SQL.
+"""Stores what images' files say about themselves, and which files wait to be read for that.
 
 locks.py says why a batch takes the images that are free, and then waits for each other one alone.
 """
@@ -36,7 +36,9 @@ def earliest_reading() -> ColumnElement[datetime]:
     return _EARLIEST_FIRST.with_only_columns(_C.read_due_at).limit(written_out(1)).scalar_subquery()
 
 
-class SqlEmbeddedStore:
+class EmbeddedStore:
+    """A new image that `needs_reading` is requested from the start. Give each method a few hundred ids at most."""
+
     def __init__(self, database: Database) -> None:
         self._db = database
         recording = update(IMAGES).where(_C.id == OF_IMAGE, _IS_UNREAD).values(version=_C.version + 1, read_due_at=None)
@@ -46,6 +48,10 @@ class SqlEmbeddedStore:
         self._locking_free = database.prepared(locking_free(select(_C.id).where(_C.id.in_(image_ids))))
 
     async def record_embedded(self, found: Mapping[UUID, Embedded]) -> list[UUID]:
+        """Stores the facts of those images that have none yet, ends their requests, and returns their ids.
+
+        It writes no event. A power failure may undo it, until a later write commits.
+        """
         changed_ids: list[UUID] = []
         if len(found) > 1:
             changed_ids += await self._db.run(partial(self._record_free, found), durable=False)
@@ -54,6 +60,7 @@ class SqlEmbeddedStore:
         return changed_ids
 
     async def request_readings(self, image_ids: Collection[UUID]) -> None:
+        """Asks the workers to read those of the files that are neither read nor requested."""
         requesting = update(IMAGES).where(_IS_UNREAD, _C.read_due_at.is_(None))
         requesting = requesting.values(read_due_at=self._db.current_time()).returning(_C.id)
         free = self._among_free(requesting, select(_C.id).where(_C.id.in_(image_ids)))
@@ -62,16 +69,19 @@ class SqlEmbeddedStore:
             await self._db.execute(requesting.where(_C.id == image_id))
 
     async def awaiting_reading(self, image_ids: Collection[UUID]) -> set[UUID]:
+        """Returns which of the images still wait to be read."""
         rows = await self._db.execute(select(_C.id, _C.read_due_at).where(_C.id.in_(image_ids), ~_C.deleted))
         return {row.id for row in rows if row.read_due_at}
 
     async def take_due_readings(self, limit: int, hold: timedelta) -> list[Original]:
+        """Returns up to `limit` requested files, the earliest first. Nobody else gets them for the time `hold`."""
         due = _EARLIEST_FIRST.where(_C.read_due_at <= self._db.current_time()).limit(written_out(limit))
         holding = update(IMAGES).values(read_due_at=self._db.after(hold)).returning(IMAGES)
         rows = await self._db.execute(self._among_free(holding, due))
         return [to_upload(row).original for row in rows.mappings()]
 
     async def give_up_reading(self, image_id: UUID) -> None:
+        """Ends a request, and leaves the image without facts."""
         await self._db.execute(update(IMAGES).where(_C.id == image_id).values(read_due_at=None))
 
     def _among_free(self, change: Update, ids: Select[tuple[UUID]]) -> Update:

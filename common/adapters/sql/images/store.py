@@ -1,4 +1,4 @@
-"""The ImageStore in SQL: adds, reads, changes and deletes images.
+"""Adds, reads, changes and deletes images.
 
 An image has a row in `images`, and one in `renditions` for each of its jobs. This store guarantees:
 
@@ -22,15 +22,15 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.accounts.tickets import use_ticket
 from common.adapters.sql.columns import first_as
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.connections.oldest_snapshot import oldest_snapshot
+from common.adapters.sql.connections.oldest_snapshot import OpenSnapshot, oldest_snapshot
 from common.adapters.sql.images.adding.new_images import ImageInserter
 from common.adapters.sql.images.adding.owner_limits import OwnerLimiter
 from common.adapters.sql.images.adding.upload_quota import UploadQuota
-from common.adapters.sql.images.changing.changes import ImageChanger
+from common.adapters.sql.images.changing.changes import ChangedImage, ImageChanger
 from common.adapters.sql.images.changing.deletions import PendingDeletions, deletion_rows, inserting_deletions
 from common.adapters.sql.images.conversions import new_image_row, to_images, to_joined_job, to_upload
 from common.adapters.sql.images.hiding.hidden_files import find_hidden_file
-from common.adapters.sql.images.hiding.takedown_traces import bearing_marks, find_traces
+from common.adapters.sql.images.hiding.takedown_traces import TakedownTraces, bearing_marks, find_traces
 from common.adapters.sql.images.hiding.takedowns import Takedowns
 from common.adapters.sql.images.keys.image_keys import (
     allow_uncovering,
@@ -53,6 +53,7 @@ from common.adapters.sql.sources.new_copies import CopyBatch
 from common.domain.accounts.audit import Auditor
 from common.domain.diagnosis import Diagnosis
 from common.domain.images import hidden_files
+from common.domain.images.added_image import AddedImage
 from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage, Deletion
 from common.domain.images.focus_followers import Room
@@ -63,13 +64,15 @@ from common.domain.images.rendition import PictureFile
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Viewed
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
-from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot, TakedownTraces
 
 _C = IMAGES.c
 
 
-class SqlImageStore:
-    """Implements `ImageStore` (common/ports/image_store.py), which documents each public method."""
+class ImageStore:
+    """The images, whose rows are the only source of truth.
+
+    Each method is one transaction, except `resolve_add`.
+    """
 
     def __init__(self, database: Database, limiter: OwnerLimiter, published: PublishedBatch) -> None:
         self._db = database
@@ -100,7 +103,35 @@ class SqlImageStore:
         has_default_steps: bool = False,
         uncovers: bool = False,
     ) -> AddedImage:
-        """See `ImageStore.add`. `key` is the request's Idempotency-Key, not the image's key."""
+        """Stores a new image as `uploaded`, with a job for each rendition, and returns it.
+
+        `key` is the request's Idempotency-Key, not the image's key.
+
+        Once this returns, the rows survive any crash. An image without renditions has no job, and is `completed` at
+        once, with its event.
+
+        If the owner has used `key` in the last 24 hours, and that image isn't deleted, this stores nothing and returns
+        that image. Of concurrent calls with the same key, one stores its image.
+        Raises IdempotencyMismatch if the key was used for a different upload.
+        Likewise, if an image of the owner has `image.key`, this returns that image. It raises KeyTaken if its bytes
+        differ, or if it lacks a rendition that `image` asks for. With `has_default_steps`, only the bytes count.
+        Raises FileHidden if `HiddenFileStore` forbids the file, or any replacement of the key's holder.
+        Raises QuotaExceeded if the owner would have more than `max_stored_bytes`. Concurrent calls can't exceed it
+        either. Until a rendition is final, its result counts as its `expected_bytes`.
+        With `ticket_id`, the image that is returned counts against that ticket. Raises TicketExpired if its uploads are
+        used up.
+
+        A source's copy has no quota. If its key is taken, this returns the holder, whatever its bytes. An upload whose
+        key a copy has becomes a replacement, and counts as the holder for later uploads that don't ask to replace. It
+        takes the key and the labels at once only if a worker has decoded the same bytes.
+
+        With `asks_to_replace`, an image may replace its key's holder, but a copy never replaces an upload. If the
+        holder differs, the image is stored and returned as a *replacement*: it `Awaits` the key, and has the holder's
+        id as `replaces`. Without renditions it then has a check, and gets the key in `JobStore.complete`. If the holder
+        doesn't differ, it gets the image's labels. If the key is free, the image is stored without `replaces`.
+        Raises KeyTaken if the image hides less than the holder, unless it `uncovers`. A waiting replacement with the
+        same file counts as the holder if it has a redact step, or if the holder has the file too.
+        """
         is_copy = image.copy is not None
         if is_copy:
             max_stored_bytes = None  # a source's copies have no quota
@@ -115,6 +146,7 @@ class SqlImageStore:
             return await self._add_in_transaction(request, due_in, key, max_stored_bytes, ticket_id)
 
     async def get(self, image_id: UUID) -> Image | None:
+        """Returns an image as readers see it."""
         if image_id in self._published:
             # Its message is published, but its row doesn't say `queued` yet.
             await self._published.flush()
@@ -123,53 +155,116 @@ class SqlImageStore:
         return images[0] if images else None
 
     async def upload(self, image_id: UUID) -> Upload | None:
+        """Returns an image's upload, without reading its renditions."""
         return first_as(to_upload, await self._db.rows(self._select_upload, {"of_image": image_id}))
 
     async def viewed(self, image_id: UUID) -> Viewed | None:
+        """Returns an image with all that decides who may see it."""
         return await self._viewed.by_id(image_id)
 
     async def job(self, job_id: UUID) -> Job | None:
+        """Returns one job, without reading the image's others.
+
+        An image's id finds the job of its first rendition or its check, if it has one.
+        """
         return first_as(to_joined_job, await self._db.rows(self._select_job, {"job_id": job_id}))
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
+        """Applies the change to the image as it is now, and returns the image.
+
+        Concurrent changes happen one after another.
+
+        The old key is free, and the new one taken, at the same moment. `check_arrival` says when a source's copy gives
+        way, and `check_overwrite` when an upload does. Earlier versions follow the image to its new key. Trashing
+        an image frees its idempotency keys.
+
+        Trashing a key's holder also trashes the uploads that have lost that key, and the replacements that have failed
+        or were accepted before it. A later replacement still gets the key. Restoring the holder brings back exactly the
+        images that went to the trash with it. Each of these images gets an invalidation.
+
+        Earlier versions get the image's window, and so do the replacements that have inherited it.
+
+        A new focus queues the jobs of `follow_focus` in the same transaction.
+
+        Returns None if there is no such image of this owner (None: of any). Raises KeyTaken, FileHidden,
+        TooManyRenditions, QuotaExceeded, and what `Change.applied_to` does.
+        """
         return await self._changer.change(image_id, owner, change)
 
     async def mark_deleted(
         self, image_id: UUID, owner: str | None, due_in: timedelta, spared: Container[UUID] = ()
     ) -> DeletedImage | None:
+        """Hides an upload with its renditions from readers and workers, and frees both of its keys.
+
+        Its earlier versions go to the trash as in `change`, except those in `spared`. A source's copy takes none along.
+
+        Deletions take the place of its jobs. They are due after `due_in`, and stay until `remove`.
+
+        Returns None if there is no such image, or if it has another owner (None: any owner will do). Of concurrent
+        calls, one succeeds.
+        """
         return await self._changer.mark_deleted(image_id, owner, due_in, spared)
 
     async def record_takedown(self, hidden_file: HiddenFile, auditor: Auditor | None) -> None:
+        """Records a hidden file as taken down, so that none of its images is public from this commit on.
+
+        If the image has a record already, that gets the new one's key and reason. The same transaction writes the
+        image's audit entry, unless nothing has changed, or `auditor` is None.
+        """
         await self._takedowns.record(hidden_file, auditor)
 
     async def end_taken_down(self, hidden_file: HiddenFile, auditor: Auditor | None) -> list[Image]:
+        """Ends a batch of a recorded takedown's images, and returns them. Returns none once all have ended.
+
+        They are the owner's images of that file, and with `binds_all` every source's copies of it. Each goes to the
+        trash with its earlier versions and waiting replacements, but a copy that isn't pinned is deleted.
+        The same transaction writes their invalidations, and the audit entries that `record_takedown` hasn't written.
+        """
         return await self._takedowns.end_batch(hidden_file, auditor)
 
     async def takedown_traces(self, hidden_file: HiddenFile) -> TakedownTraces:
+        """Finds the file's trashed images with their versions, and its deleted copies while their events last."""
         return await find_traces(self._db, hidden_file)
 
     async def bearing_marks(self, mark_ids: Sequence[UUID], limit: int) -> list[UUID]:
+        """Returns the image of each rendition with one of these watermarks, up to `limit`. It leaves out the trash."""
         return await bearing_marks(self._db, mark_ids, limit)
 
     async def take_due_deletions(self, limit: int, hold: timedelta) -> list[Deletion]:
+        """Returns the deletions that have been due for longest, up to `limit`, and makes them due again after `hold`.
+
+        Concurrent calls get different deletions.
+        """
         return await self._deletions.take_due(limit, hold)
 
     async def remove(self, deletion_id: UUID) -> None:
+        """Forgets a finished deletion, and the deleted image with that id, if there is one."""
         await self._deletions.remove(deletion_id)
 
     async def add_source_copy(self, image: Image) -> bool:
-        """Stores a source's copy if its key is free, and returns whether it did."""
+        """Stores a source's copy as `add` does, if its key is free and its finding counts (see `PathStore`).
+
+        Returns whether it did. The commit doesn't wait for the disk, so a crash of the database may lose the row.
+        Concurrent calls may share it.
+        """
         return await self._copies.add(image)
 
     async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, PictureFile]]) -> list[Image]:
-        """Gives images the placeholders of their variants. See `ImageStore.lend_placeholders`.
+        """Gives images without renditions the placeholders of their variants, as `JobStore.complete` does.
 
-        `pictures` maps an image's id to a pair: whether the variant shows the whole picture, and the variant.
+        Returns those that took one.
+
+        `pictures` maps an image's id to a pair: whether the variant `shows_whole_picture`, and the variant.
+        The commit doesn't wait for the disk.
         """
         return await self._placeholders.lend_all(pictures, durable=False)
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
-        """Returns the image if an `add` that got no response has stored it. See `ImageStore.resolve_add`."""
+        """Finds out whether an `add` that ended without a response has stored the image, and returns the image if so.
+
+        If not, this stores a deleted image with the same id, whose deletion is due after `due_in`. So that `add`
+        can't store the image any more, even if the database is still executing it.
+        """
         # The database may still be executing the `add`. An insert of the same id waits for it to end. If the `add`
         # stored nothing, this deleted row takes the id, so that the image can't appear later.
         deleted_row = new_image_row(image) | {"deleted": True}
@@ -197,6 +292,10 @@ class SqlImageStore:
             )
 
     async def oldest_snapshot(self) -> OpenSnapshot | None:
+        """Returns the session that delays events, or else holds the oldest row versions.
+
+        None if there is none, or no server.
+        """
         return await oldest_snapshot(self._db)
 
     async def _try_add_plain(self, image: Image, due_in: timedelta, max_stored_bytes: int | None) -> bool:

@@ -50,8 +50,8 @@ from common.adapters.sql.jobs.states import (
     may_be_claimed,
     new_version,
 )
+from common.domain.jobs.completion import MAX_BATCH
 from common.domain.jobs.job import JobState
-from common.ports.job_store import MAX_BATCH
 
 _C = RENDITIONS.c
 # A job's cost is its estimated time in milliseconds. This cost is more than any batch allows.

@@ -17,7 +17,7 @@ from common.adapters.sql.images.keys.image_keys import IS_PLAIN
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.states import HAS_JOB, completed_columns, is_one_of
-from common.ports.job_store import Completion
+from common.domain.jobs.completion import Completion
 
 _C = RENDITIONS.c
 

@@ -1,4 +1,4 @@
-"""The DispatchStore: which jobs have a message in the queue, and which are due for one."""
+"""Tracks which jobs have a message in the queue, and which are due for one."""
 
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -47,12 +47,23 @@ def earliest_due() -> ColumnElement[datetime]:
     return times.order_by(_C.due_at).limit(scheduler.ONE).scalar_subquery()
 
 
-class SqlDispatchStore:
+class DispatchStore:
+    """Every unfinished job has a time at which it is *due*: from then on, the dispatcher sends its message.
+
+    A job that waits with a message is left out of that, unless it is quarantined. So no method reads or writes a whole
+    backlog.
+    """
+
     def __init__(self, database: Database, published: PublishedBatch) -> None:
         self._db = database
         self._published = published
 
     async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
+        """Records that the broker has the job's message, and sets the status to `queued`.
+
+        It is stale after `due_in`. The job gets a turn unless it waits already. The other jobs of its `message_group`
+        become `queued` too, but get no turn.
+        """
         parameters = {"job_id": job_id, "of_fence": fence, "due_in": self._db.due_in(due_in)}
         queued = next(iter(await self._marking_queued.jobs(parameters)), None)
         if queued is not None and queued.has_others and not queued.is_quarantined:
@@ -65,20 +76,48 @@ class SqlDispatchStore:
         return queued
 
     async def mark_published(self, image_id: UUID, due_in: timedelta) -> None:
+        """Does what `mark_queued` does, for a new image that no worker has claimed yet.
+
+        During a burst of uploads, it may return first and write a moment later, or with this process's next
+        `ImageStore.get` or `Catalog.page`.
+        If that write is lost, the image stays due, and its message is sent again.
+        """
         await self._published.add(image_id, due_in)
 
     async def take_due(self, limit: int, hold: timedelta, *, after_owner: str | None = None) -> list[Job]:
+        """Returns the jobs that have been due for longest, up to `limit`, and makes them due again after `hold`.
+
+        Concurrent calls get different jobs.
+        With `after_owner`, they are all of one owner: the first after it, by name, who has due jobs.
+
+        A job in `processing` is due because its worker died. It becomes `queued`, and its attempt counts as an outage.
+        `claim` can claim the jobs from now on, because a worker may receive the message before `mark_queued`. Only
+        those that were waiting still wait.
+        """
         parameters = {"at_most": limit, "due_in": self._db.due_in(hold)}
         if after_owner is None:
             return await self._taking_oldest.jobs(parameters)
         return await self._taking_of_next_owner.jobs(parameters | {"after_owner": after_owner})
 
     async def take_waiting(self, waited: timedelta, due_in: timedelta, limit: int) -> list[Job]:
+        """Of the `limit` jobs with the lowest turns, returns those whose message was sent at least `waited` ago.
+
+        Records that the message is sent now, to be stale after `due_in`.
+
+        They keep their turns. Concurrent calls get different jobs.
+        """
         first = scheduler.waiting(_C.id).order_by(_C.turn, _C.id).limit(limit)
         is_late = is_in(JobState.QUEUED) & (_C.queued_at <= self._db.after(-waited))
         return await self._change(first, is_late, **queued_columns(self._db, self._db.after(due_in)))
 
     async def make_stranded_due(self, limit: int) -> None:
+        """Makes jobs due whose message is stale, and whose image has no job with a turn.
+
+        No worker would claim them otherwise.
+
+        Looks at each owner's `limit` oldest jobs, and goes on while it finds some. A new turn would come after those
+        anyway.
+        """
         now = self._db.current_time()
         other = RENDITIONS.alias("other")
         with_turn = select(other.c.id).where(other.c.image_id == _C.image_id, unindexed(other.c.turn.is_not(None)))
@@ -95,6 +134,12 @@ class SqlDispatchStore:
                 has_more = bool(await self._change(first, is_stranded, **delayed_columns(now)))
 
     async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
+        """Makes up to `limit` jobs due that would still pause for `longer_than` after an outage.
+
+        Those are the jobs whose last error has one of OUTAGE_ENDINGS.
+
+        Returns how many. That attempt no longer counts, so a service that comes and goes makes no job fail sooner.
+        """
         is_far_off = _C.due_at > self._db.after(longer_than)
         waits_after_outage = is_in(JobState.DELAYED) & MET_OUTAGE & _C.outages.between(1, _C.attempts)
         paused = select(_C.id).select_from(_IN_ORDER).where(NEEDS_DISPATCH, is_far_off, unindexed(waits_after_outage))
@@ -109,10 +154,15 @@ class SqlDispatchStore:
         return len(ended)
 
     async def end_pauses(self, *job_ids: UUID) -> list[Job]:
+        """Makes jobs that pause before a retry due now, and returns them.
+
+        Leaves out those that another call is changing.
+        """
         ids = select(_C.id).where(_C.id.in_(job_ids))
         return await self._change(ids, is_pausing(self._db), due_at=self._db.current_time(), version=_C.version + 1)
 
     async def waiting_for_others(self, image_id: UUID) -> list[UUID]:
+        """Returns the ids of the image's jobs that pause until another of its jobs ends."""
         return [row["id"] for row in await self._db.rows(self._waiting_for_others, {"of_image": image_id})]
 
     async def _change(self, ids: Select[Any], condition: ColumnElement[bool], **values: object) -> list[Job]:
@@ -126,6 +176,10 @@ class SqlDispatchStore:
         return await change_jobs(self._db, update(RENDITIONS).where(is_one_of(self._db, chosen)).values(values))
 
     async def make_all_due(self) -> int:
+        """Makes every unfinished job due now, except those that wait with a message, and returns how many.
+
+        For the one-process mode, whose leases end with its process.
+        """
         is_offered = is_in(JobState.OFFERED)
         making_due = update(RENDITIONS).values(
             state=case((is_offered, JobState.DELAYED), else_=_C.state),

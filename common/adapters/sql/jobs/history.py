@@ -12,8 +12,8 @@ from sqlalchemy import ColumnElement, Select, case, func, select
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.backlog import JobGroup
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
+from common.domain.jobs.figures import Minute
 from common.domain.jobs.report import KEEP_REPORTS_FOR, MINUTES_SHOWN
-from common.ports.report_store import Minute
 
 _REPORTS = WORKER_REPORTS.c
 

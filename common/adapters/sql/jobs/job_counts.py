@@ -9,7 +9,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.jobs.backlog import JobGroup
 from common.adapters.sql.jobs.states import HAS_FAILED
-from common.ports.report_store import FailureCount, JobCounts
+from common.domain.jobs.figures import FailureCount, JobCounts
 
 
 async def count_failures(db: Database) -> list[FailureCount]:

@@ -16,8 +16,8 @@ from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey, unindexed
 from common.adapters.sql.jobs.states import HAS_FAILED, HAS_JOB, HAS_LANE, NEEDS_DISPATCH, listed_state
 from common.domain.jobs.job import Job, JobState
+from common.domain.jobs.job_selection import JobPosition
 from common.domain.jobs.report import ListedState
-from common.ports.report_store import JobPosition
 
 _C = RENDITIONS.c
 # A job whose lease or pause has ended waits too.

@@ -1,7 +1,4 @@
-"""Stores workers' reports, and gathers the figures of the overview.
-
-See ReportStore in common/ports/report_store.py.
-"""
+"""Stores workers' reports, and gathers the figures of the overview."""
 
 from dataclasses import asdict, fields
 from datetime import datetime, timedelta
@@ -19,15 +16,16 @@ from common.adapters.sql.jobs.history import read_history
 from common.adapters.sql.jobs.job_counts import count_failures, count_jobs, longest_delayed
 from common.adapters.sql.jobs.listing import list_jobs
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
+from common.domain.jobs.figures import Figures
 from common.domain.jobs.job import Job
+from common.domain.jobs.job_selection import JobPosition
 from common.domain.jobs.report import GONE_AFTER, KEEP_REPORTS_FOR, ListedState, Report
-from common.ports.report_store import Figures, JobPosition
 
 _REPORTS = WORKER_REPORTS.c
 _REPORT_FIELDS = [field.name for field in fields(Report)]
 
 
-class SqlReportStore:
+class ReportStore:
     """Keeps one row for each worker and minute, with the worker's last report of that minute."""
 
     def __init__(self, database: Database) -> None:
@@ -35,23 +33,39 @@ class SqlReportStore:
         self._seen_locked_at: datetime | None = None
 
     async def save_report(self, report: Report) -> None:
+        """Stores the report with one statement.
+
+        A report that arrives twice, or after a later one, adds nothing.
+        """
         await self._db.rows(self._upsert_report, asdict(report), durable=False)
 
     async def live_reports(self, within: timedelta) -> list[Report]:
+        """Returns each worker's last report, if it is this recent and the worker hasn't stopped."""
         is_recent = _REPORTS.seen_at > self._db.after(-within)
         rows = await self._db.execute(_select_last_reports().where(is_recent, ~_REPORTS.has_stopped))
         return [_to_report(row) for row in rows.mappings()]
 
     async def forget_reports(self) -> None:
+        """Deletes the reports that are older than KEEP_REPORTS_FOR."""
         is_expired = _REPORTS.seen_at < self._db.after(-KEEP_REPORTS_FOR)
         await self._db.execute(delete(WORKER_REPORTS).where(is_expired))
 
     async def list_jobs(
         self, state: ListedState, owner: str | None, start: JobPosition | None, limit: int
     ) -> dict[JobPosition, Job]:
+        """Returns the jobs that `figures` counts in this state, in order, from `start` on.
+
+        Failed ones begin with the newest.
+        """
         return await list_jobs(self._db, state, owner, start, limit)
 
     async def figures(self) -> Figures:
+        """Reads the figures, also on a replica.
+
+        Its time grows with the failed jobs, not with completed ones.
+
+        The count of a large backlog is shared with `Upkeep.backlog`, and may be minutes old.
+        """
         # Workers recount after one lifetime, so a request waits for a long count only if no worker runs.
         backlog = await count_backlog(self._db, lifetimes=2)
         failures = await count_failures(self._db)

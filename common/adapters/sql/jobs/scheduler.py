@@ -11,7 +11,9 @@ from common.adapters.sql.images.tables import RENDITIONS
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey
 from common.domain.images.rendition import AskedBy, Priority
 from common.domain.jobs.job import Lane
-from common.ports.job_store import NEXT_TURNS
+
+# See `JobStore.next_lanes`.
+NEXT_TURNS = 100
 
 _C = RENDITIONS.c
 _OF_IMAGES = "images of "

@@ -9,9 +9,8 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.rows import locked_image, mark_rows_deleted
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources.pins import is_pinned
-from common.domain.images.deletion import DeletedImage
+from common.domain.images.deletion import DELETION_GRACE, DeletedImage
 from common.domain.sources.variant import MAX_DAYS_AHEAD
-from common.ports.rendition_store import DELETION_GRACE
 
 _C = IMAGES.c
 # The condition of the index `images_charged`. Only an image that is `by_source` is ever charged.

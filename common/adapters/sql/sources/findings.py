@@ -1,4 +1,4 @@
-"""The statements that decide whether a fetch's finding counts (see common/ports/path_store.py).
+"""The statements that decide whether a fetch's finding counts (see `PathStore`).
 
 They need the key's lock.
 """

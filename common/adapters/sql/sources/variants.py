@@ -1,12 +1,10 @@
-"""The rows of variants.
-
-See VariantStore in common/ports/variant_store.py.
-"""
+"""Accounts for sources' storage: variants, and copies by query."""
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from sqlalchemy import Integer, bindparam, delete, func, select
@@ -17,15 +15,44 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources import eviction
 from common.adapters.sql.sources.eviction import TODAY, least_used_copies, raised
 from common.adapters.sql.sources.tables import VARIANTS
-from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, least_used
-from common.ports.variant_store import Freed, Recorded, VariantUse
+from common.domain.images.image import Image
+from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, VariantUse, least_used
 
 _C = VARIANTS.c
 _IMAGE_ID = bindparam("of_image", type_=_C.image_id.type)
 _IMAGE_IDS = bindparam("of_images", type_=_C.image_id.type, expanding=True)
 
 
-class SqlVariantStore:
+class Recorded(NamedTuple):
+    """The result of `record`: the variants whose objects the caller must delete.
+
+    They were evicted, or their image is gone.
+    """
+
+    orphans: list[VariantId]
+    evicted: list[VariantId]
+
+
+@dataclass(frozen=True, slots=True)
+class Freed:
+    """The result of `free_bytes`: how many bytes were freed, and what was evicted.
+
+    The caller deletes the objects of `variants`.
+
+    `copies` are the copies that were deleted.
+    """
+
+    size_bytes: int
+    variants: list[VariantId]
+    copies: list[Image]
+
+
+class VariantStore:
+    """Records what each source has stored and how much it is used, and evicts the least used.
+
+    Only evictions of rows wait for the disk. common/domain/sources/variant.py explains the use score.
+    """
+
     def __init__(self, database: Database) -> None:
         self._db = database
         adding = database.insert(VARIANTS)
@@ -49,6 +76,10 @@ class SqlVariantStore:
     async def record(
         self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int
     ) -> Recorded:
+        """Charges new variants to the source, and raises the use score of known ones.
+
+        An image that then has more than `max_per_image` loses its `least_used`.
+        """
         images = {"of_images": list({each.image_id for each in uses})}
         shared = {"source": source, "use_score": today, "today": today}
 
@@ -70,16 +101,28 @@ class SqlVariantStore:
         return Recorded(orphans, evicted)
 
     async def mark_used(self, source: str, image_ids: Collection[UUID], today: int) -> None:
+        """Increases the use score of these copies.
+
+        Charges them to the source unless another pays.
+
+        May skip images that are being changed, and skips those that aren't a source's.
+        """
         await self._db.rows(
             self._marking_used, {"of_source": source, "of_images": list(image_ids), "today": today}, durable=False
         )
 
     async def charged_bytes(self, source: str) -> int:
+        """Returns the bytes of all that is charged to the source."""
         own = select(func.coalesce(func.sum(_C.size_bytes), 0)).where(_C.source == source)
         both = select(own.scalar_subquery() + eviction.adding_up(source).scalar_subquery())
         return int((await self._db.scan(both)).scalar_one())
 
     async def free_bytes(self, source: str, wanted_bytes: int, limit: int) -> Freed:
+        """Evicts up to `limit` of the source's entries, until `wanted_bytes` are freed.
+
+        Those with the lowest use score go first, and among them the largest. A pinned copy stays, and is no longer
+        charged.
+        """
         own = select(VARIANTS).where(_C.source == source).order_by(_C.use_score, _C.size_bytes.desc()).limit(limit)
         rows = [*await self._db.scan(own), *await self._db.scan(least_used_copies(source, limit))]
         chosen = _enough(sorted(rows, key=lambda row: (row.use_score, -row.size_bytes))[:limit], wanted_bytes)
@@ -90,9 +133,12 @@ class SqlVariantStore:
         return Freed(sum(row.size_bytes for row in chosen), variants, copies)
 
     async def of_image(self, image_id: UUID) -> list[VariantId]:
+        """Returns the recorded variants of an image, also of a deleted one."""
         return [VariantId(image_id, row["name"]) for row in await self._db.rows(self._of_image, {"of_image": image_id})]
 
     async def remove(self, variants: Collection[VariantId]) -> None:
+        """Forgets these variants."""
+
         def script() -> Steps[None]:
             yield self._removing, [{"of_image": each.image_id, "of_name": each.name} for each in sorted(variants)]
 

@@ -5,7 +5,8 @@ common/domain/images/key_moves.py decides about the keys.
 locks.py has the order of locks.
 """
 
-from collections.abc import Container
+from collections.abc import Container, Sequence
+from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
@@ -33,12 +34,29 @@ from common.domain.images.change import Change
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.focus_followers import must_follow
 from common.domain.images.image import Image, Upload
+from common.domain.jobs.job import Job
 from common.errors import InvalidParameter, PreconditionFailed
-from common.ports.image_store import ChangedImage
 
 _C = IMAGES.c
 # Deleting such an image can't concern any earlier version.
 _LEAVES_NO_VERSIONS = IS_COPY | _C.trashed_at.is_not(None) | (_C.key.is_(None) & _C.replaces.is_(None))
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedImage:
+    """The result of `ImageStore.change`.
+
+    `affected`: the image that lost its key to this one, if any, and the earlier versions that followed it.
+    `before`: the image as the change found it.
+    `replaced_id`: the upload that `Change.overwrites` has made an earlier version, if any.
+    `queued`: the jobs that move its crops to a new focus. They need a message.
+    """
+
+    image: Image
+    affected: list[Image]
+    before: Image
+    replaced_id: UUID | None = None
+    queued: Sequence[Job] = ()
 
 
 class ImageChanger:

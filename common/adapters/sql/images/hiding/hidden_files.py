@@ -1,4 +1,4 @@
-"""The HiddenFileStore in SQL, and the conditions by which other stores refuse hidden files.
+"""The records of hidden files, and the conditions by which other stores refuse these files.
 
 An ordinary upload asks within its INSERT, so it needs no further statement.
 """
@@ -27,26 +27,35 @@ FORBIDDING_ID = _FORBIDDING.with_only_columns(_H.image_id).scalar_subquery()
 HAS_HIDDEN_FILE = exists().where(_H.owner == IMAGES.c.owner, _H.sha256 == IMAGES.c.sha256)
 
 
-class SqlHiddenFileStore:
-    """Implements `HiddenFileStore` (common/ports/hidden_file_store.py)."""
+class HiddenFileStore:
+    """The files that must not come back into an account.
+
+    `ImageStore.add` and `ImageStore.change` refuse them, and a waiting replacement with such a file gets no key.
+    `PathStore` keeps them from sources.
+    A record outlasts its image. An erasure removes it through `AccountStore`, unless it is an admin's takedown.
+    """
 
     def __init__(self, database: Database) -> None:
         self._db = database
 
     async def add_hidden_file(self, hidden_file: HiddenFile) -> None:
+        """Stores the record, unless its image has one already."""
         await self._db.execute(self._db.insert(HIDDEN_FILES).values(asdict(hidden_file)).on_conflict_do_nothing())
 
     async def hidden_file(self, image_id: UUID) -> HiddenFile | None:
+        """Returns the record of this image."""
         result = await self._db.execute(select(HIDDEN_FILES).where(_H.image_id == image_id))
         row = result.mappings().one_or_none()
         return None if row is None else HiddenFile(**row)
 
     async def blocking(self, owner: str, key: str) -> HiddenFile | None:
+        """Returns the record of a takedown that has blocked the path of this image key."""
         result = await self._db.execute(select(HIDDEN_FILES).where(_H.key == key, _H.owner == owner).limit(1))
         row = result.mappings().one_or_none()
         return None if row is None else HiddenFile(**row)
 
     async def list_hidden_files(self, owner: str | None, *, after: UUID | None, limit: int) -> Sequence[HiddenFile]:
+        """Returns the owner's records (None: everybody's) in the order of their image ids, beginning behind `after`."""
         query = select(HIDDEN_FILES).order_by(_H.image_id).limit(limit)
         if owner is not None:
             query = query.where(_H.owner == owner)
@@ -54,6 +63,7 @@ class SqlHiddenFileStore:
         return [HiddenFile(**row) for row in result.mappings()]
 
     async def remove_hidden_file(self, hidden_file: HiddenFile, *, with_admins: bool = True) -> None:
+        """Removes the record, and the owner's others with the same hash. Those that `binds_all` only `with_admins`."""
         is_same = _H.sha256 == hidden_file.sha256 if hidden_file.sha256 else _H.image_id == hidden_file.image_id
         removing = delete(HIDDEN_FILES).where(_H.owner == hidden_file.owner, is_same)
         await self._db.execute(removing if with_admins else removing.where(~_H.binds_all))

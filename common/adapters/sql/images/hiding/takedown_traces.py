@@ -1,6 +1,7 @@
 """Finds what all attempts at a takedown have ended, and the pictures that bear one of those images as a watermark."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import timedelta
 from itertools import batched
 from typing import Any
@@ -17,7 +18,6 @@ from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IN_TRASH, IS
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import EventType
 from common.domain.images.hidden_files import HiddenFile
-from common.ports.image_store import TakedownTraces
 
 _C = IMAGES.c
 _R = RENDITIONS.c
@@ -33,6 +33,20 @@ _ONLY_MARK = (
 _MARKS_AT_ONCE = 200
 # The gateway that has written an event may have another time than the one that has written the record.
 _CLOCK_DIFFERENCE = timedelta(hours=1)
+
+
+@dataclass(frozen=True, slots=True)
+class TakedownTraces:
+    """The images that a takedown concerns, whichever attempt has ended them. An id or a digest may occur twice.
+
+    Attributes:
+        key_digests: The `key_digest` of each image key at which they were shown.
+        other_files: An image for each other file among them that is still allowed.
+    """
+
+    image_ids: list[UUID]
+    key_digests: list[str]
+    other_files: list[UUID]
 
 
 async def find_traces(db: Database, hidden_file: HiddenFile) -> TakedownTraces:

@@ -1,4 +1,4 @@
-"""The ImageKeyStore in SQL, and the steps by which a key passes from one image to another.
+"""The queries for image keys, and the steps by which a key passes from one image to another.
 
 A key is the name that an owner gives to an image. Its *holder* is the image that has it now. A *replacement* is an
 image that waits for the key, which it names in `wanted_key`. This module guarantees:
@@ -49,11 +49,11 @@ from common.domain.images.image import Image, Upload
 from common.domain.images.key_request import KeyRequest
 from common.domain.images.key_state import Awaits, Holds, Superseded, key_fields
 from common.domain.images.rendition import AskedBy, ImageStatus, Result
+from common.domain.jobs.completion import EndedJob
 from common.domain.jobs.job import Job
 from common.domain.sources.fetch import Finding
 from common.domain.visibility.uncovering import hides_more_of_same_file
 from common.domain.wrong_clock import is_far_ahead
-from common.ports.job_store import EndedJob
 
 _C = IMAGES.c
 _R = RENDITIONS.c
@@ -77,15 +77,22 @@ class _Acceptance(NamedTuple):
     time: datetime
 
 
-class SqlImageKeyStore:
+class ImageKeyStore:
+    """Finds images by their keys. common/domain/images/image_keys.py decides which image gets a key."""
+
     def __init__(self, database: Database) -> None:
         self._db = database
 
     async def by_key(self, owner: str, key: str) -> Upload | None:
+        """Returns the owner's image with this key, without reading its renditions."""
         row = first_or_none(await self._db.rows(self._select_holder, {"of_owner": owner, "of_key": key}))
         return None if row is None else to_upload(row)
 
     async def versions(self, owner: str, key: str, limit: int, *, trashed: bool) -> list[Upload]:
+        """Returns up to `limit` of the owner's uploads that have lost this key or wait for it, the newest first.
+
+        With `trashed`, also those in the trash, and those that had the key when they were trashed.
+        """
         # Each kind of version has a partial index, which the database only uses if the owner is checked afterwards.
         kinds = [
             select(_C.id).where(HAS_FORMER_KEY, _C.former_key == key),
@@ -102,25 +109,33 @@ class SqlImageKeyStore:
         return [to_upload(row) for row in result.mappings()]
 
     async def trashed_with(self, image_id: UUID) -> list[Image]:
+        """Returns the earlier versions that are in the trash because this image was trashed or deleted."""
         async with self._db.connected() as connection:
             image_ids = await connection.scalars(trashed_with(image_id).with_only_columns(_C.id))
             return await read_images(connection, image_ids.all())
 
     async def earlier_versions(self, image: Image) -> list[Upload]:
+        """Returns the uploads that are earlier versions of this image, also those in the trash, the oldest first."""
         async with self._db.connected() as connection:
             return await read_versions(self._db, connection, image)
 
     async def waiting_uploads(self, owner: str, key: str) -> list[Upload]:
+        """Returns the owner's uploads that are to replace the image with this key, also those that have failed."""
         query = select(IMAGES).where(WANTS_KEY, _C.wanted_key == key, is_owned_by(owner), ~IS_COPY)
         result = await self._db.execute(query)
         return [to_upload(row) for row in result.mappings()]
 
     async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
+        """Returns the owner's copies that take this key once a worker has decoded them."""
         query = select(IMAGES).where(WANTS_KEY, _C.wanted_key == key, is_owned_by(owner), IS_COPY)
         result = await self._db.execute(query)
         return [to_upload(row) for row in result.mappings()]
 
     async def mark_linked(self, image_id: UUID) -> bool:
+        """Records that a link to a copy was issued, or that the copy is a watermark.
+
+        Returns False if the image is gone.
+        """
         async with self._db.transaction() as connection:
             if await connection.scalar(locking(select(_C.id).where(_C.id == image_id, ~_C.deleted))) is None:
                 return False
@@ -128,10 +143,18 @@ class SqlImageKeyStore:
         return True
 
     async def is_pinned(self, image_id: UUID) -> bool:
+        """Returns whether `discard_copy` would keep this copy."""
         result = await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))
         return result.scalar() is not None
 
     async def discard_copy(self, image_id: UUID) -> Image | None:
+        """Marks a copy as deleted, due now, and returns it.
+
+        Returns None if the image is gone, or isn't a copy.
+
+        A copy with tags, metadata, a focus, a named rendition, or a link that was issued or served is only retired.
+        A concurrent call that pins it either keeps the copy or finds no image.
+        """
         is_copy = (_C.id == image_id) & IS_COPY
         async with self._db.transaction() as connection:
             copy = await locked_image(connection, is_copy)

@@ -1,4 +1,4 @@
-"""The Catalog in SQL: pages of images, their tags and folders, and what an owner has stored.
+"""Pages of images, their tags and folders, and what an owner has stored.
 
 A page is sorted by id, or by the time taken (taken.py). Each of its images passes every filter. To be quick in a
 large table, `page` reads through the one index that promises the fewest rows, and checks the other filters on those.
@@ -47,10 +47,10 @@ from common.adapters.sql.jobs.selection import select_ids
 from common.adapters.sql.jobs.states import HAS_FAILED
 from common.domain.images.image import Image, Upload, Usage
 from common.domain.images.image_selection import ImageSelection
+from common.domain.images.list_filter import PAGE_ROWS, AnyOf, ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
 from common.domain.jobs.job_selection import JobSelection
-from common.ports.catalog import PAGE_ROWS, AnyOf, ListFilter
 
 _C = IMAGES.c
 _R = RENDITIONS.c
@@ -74,7 +74,9 @@ class _Search:
         return not self.is_narrow and self.wanted.status in (None, ImageStatus.COMPLETED)
 
 
-class SqlCatalog:
+class Catalog:
+    """Lists and sums up images. It only reads."""
+
     def __init__(self, database: Database, published: PublishedBatch) -> None:
         self._db = database
         self._published = published
@@ -83,6 +85,13 @@ class SqlCatalog:
     async def page(
         self, wanted: ListFilter, *, before: UUID | None, limit: int, before_taken: str = ""
     ) -> Sequence[Image]:
+        """Returns up to `limit` uploads that follow `before` in the list, or its first ones.
+
+        A list `by_taken` also needs that image's `taken_at`, as `before_taken`.
+
+        If they have PAGE_ROWS renditions together or more, it may return fewer. One that is deleted meanwhile may be
+        there with `deleted` set, and without its further renditions.
+        """
         # Jobs whose messages are published must be listed as `queued`, so those pending writes go first.
         await self._published.flush()
 
@@ -105,6 +114,13 @@ class SqlCatalog:
     async def folders(
         self, *, owner: str | None, key_prefix: str, after: str | None, limit: int, with_keys: bool = False
     ) -> Sequence[str]:
+        """Returns up to `limit` folders after that one, sorted by code point, each once.
+
+        `with_keys` adds the longer keys that have no further slash. `after` may then be one of them.
+
+        A folder is the beginning of a key, up to and with the first slash after `key_prefix`. `after` is such a folder,
+        too.
+        """
         async with self._db.scanning() as connection:
             find = entries_in if with_keys else folders_in
             return await find(connection, owner, key_prefix, after, limit)
@@ -112,18 +128,34 @@ class SqlCatalog:
     async def tag_counts(
         self, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
     ) -> Sequence[tuple[str, int]]:
+        """Returns up to `limit` tags after that one, sorted by code point, each with the number of images that have it.
+
+        The trash doesn't count. `earlier`: as in `ListFilter`.
+        """
         statement = counted_tags(owner, after, limit, earlier=earlier, is_postgres=self._db.is_postgres)
         return [(row.tag, row.images) for row in await self._db.scan(statement)]
 
     async def uploads_by_id(self, image_ids: Sequence[UUID]) -> Sequence[tuple[Upload, datetime]]:
+        """Returns the upload of each of these images that exists, and when it was created, in any order.
+
+        Give it a few hundred ids at most.
+        """
         rows = await self._db.scan(select(IMAGES).where(_C.id.in_(image_ids), ~_C.deleted))
         return [(to_upload(row), row["created_at"]) for row in rows.mappings()]
 
     async def candidate_ids(self, selection: ImageSelection, *, before: UUID | None, limit: int) -> list[UUID]:
+        """Returns up to `limit` ids before that one, newest first. Fewer mean that none follow.
+
+        No image that matches is left out. Others of the owner may be there, if they have the tag or are in the folder.
+        """
         async with self._db.scanning() as connection:
             return await candidate_ids(connection, selection, before, limit)
 
     async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
+        """Returns these images' jobs at one moment, also those of links, in any order.
+
+        Each has its `upload`. Give it a few hundred ids at most.
+        """
         images = select_images(is_postgres=self._db.is_postgres, with_links=True)
         rows = await self._db.scan(images.where(_C.id.in_(image_ids), ~_C.deleted))
         jobs = []
@@ -132,17 +164,29 @@ class SqlCatalog:
         return jobs
 
     async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
+        """Returns each of these images that exists, in any order.
+
+        Give it a hundred ids at most.
+        """
         async with self._db.scanning() as connection:
             return await read_images(connection, list(dict.fromkeys(image_ids)))
 
     async def job_ids(
         self, selection: JobSelection, *, before: UUID | None, limit: int
     ) -> tuple[list[UUID], UUID | None]:
+        """Returns up to `limit` ids before that one, newest first, and the next `before`.
+
+        More may follow even an empty page.
+        """
         return await select_ids(self._db, selection, before, limit)
 
     async def failures(
         self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None
     ) -> Sequence[Job]:
+        """Returns up to `limit` failed jobs before that one, newest first.
+
+        `of_id`: only this job, or this image's.
+        """
         failed = select_jobs(is_postgres=self._db.is_postgres)
         if of_id is None:
             failed = failed.where(HAS_FAILED)
@@ -156,6 +200,10 @@ class SqlCatalog:
         return [to_joined_job(row) for row in rows.mappings()]
 
     async def bytes_under(self, owner: str, key_prefix: str, at_least: int) -> int:
+        """Returns the size of all originals whose keys begin with the prefix.
+
+        A smaller one counts as `at_least` bytes.
+        """
         async with self._db.scanning() as connection:
             return await bytes_under(connection, owner, key_prefix, at_least)
 

@@ -12,9 +12,9 @@ from common.adapters.sql.images.listing.paging import written_out
 from common.adapters.sql.images.listing.trash_and_versions import HAS_FORMER_KEY
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.jobs.states import HAS_FAILED, is_in
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import JobState
-from common.ports.catalog import ListFilter
 
 # With more candidates than this, the next images usually fill the page sooner.
 MAX_RARE_ROWS = 5000

@@ -30,8 +30,8 @@ from common.adapters.sql.images.listing.paging import Paging, written_out
 from common.adapters.sql.images.listing.rare_images import is_among
 from common.adapters.sql.images.tables import IMAGES, TEXTS
 from common.domain.images.label_checks import compared_name
+from common.domain.images.list_filter import ListFilter
 from common.domain.images.search_text import searched_words
-from common.ports.catalog import ListFilter
 
 # With this many hits among the next images, a scan fills the page sooner than the index lists all hits.
 COMMON_HITS = 4

@@ -19,7 +19,7 @@ from common.adapters.sql.images.listing.rare_images import NEXT_IMAGES, are_few,
 from common.adapters.sql.images.listing.trash_and_versions import is_of, unindexed_value
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TAGS
 from common.adapters.sql.jobs.states import HAS_JOB
-from common.ports.catalog import ListFilter
+from common.domain.images.list_filter import ListFilter
 
 Condition = ColumnElement[bool] | TextClause
 

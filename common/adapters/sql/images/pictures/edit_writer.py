@@ -25,11 +25,11 @@ from common.adapters.sql.jobs.states import IS_READY, JOB_ID, NO_ERRORS, NO_JOB,
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.events.event import EventType
 from common.domain.ids import uuid7
+from common.domain.images.deletion import DELETION_GRACE
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.rendition import AskedBy
 from common.domain.jobs.job import Job, JobState
 from common.domain.jobs.turn_cost import turn_costs
-from common.ports.rendition_store import DELETION_GRACE
 
 _C = RENDITIONS.c
 # Statements of their own set these, because they depend on the job's state, or never change.

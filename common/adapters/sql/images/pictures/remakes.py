@@ -1,7 +1,4 @@
-"""The RemakeStore.
-
-See common/ports/remake_store.py.
-"""
+"""Remakes and removes renditions."""
 
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
@@ -32,7 +29,9 @@ LOCKING_IMAGE = locking(select(IMAGES).where(_I.id == OF_IMAGE, ~_I.deleted))
 LOCKING_RENDITIONS = select(RENDITIONS).where(_C.image_id == OF_IMAGE).order_by(*UPLOAD_FIRST).with_for_update()
 
 
-class SqlRemakeStore:
+class RemakeStore:
+    """Stores what image_edit.py and remake.py in common/domain/images decide."""
+
     def __init__(self, database: Database) -> None:
         db = self._db = database
         self._locking_image = db.prepared(LOCKING_IMAGE)
@@ -48,6 +47,14 @@ class SqlRemakeStore:
         due_in: timedelta = timedelta(0),
         quota: int | None = None,
     ) -> ImageEdit | None:
+        """Locks the image's renditions, lets `decide` change them, and stores them with events and retired results.
+
+        The `queued` job gets a turn, and is due after `due_in`. A copy stays pinned. Returns None if the image is gone.
+        A `deleted` rendition counts for no limit, and is due after DELETION_GRACE.
+        Raises QuotaExceeded if `more_bytes` would take the owner over `quota`, also among concurrent calls.
+        `decide` may run in another thread, and more than once. If it raises an error, nothing changes.
+        """
+
         def script() -> Steps[ImageEdit | Exception | None]:
             image_rows = yield self._locking_image, {"of_image": image_id}
             if not image_rows:
@@ -70,16 +77,20 @@ class SqlRemakeStore:
         return outcome
 
     async def retired(self, keys: Collection[str]) -> set[str]:
+        """Returns those of a few hundred keys that are retired results."""
         return set((await self._db.scan(select(_R.key).where(_R.key.in_(keys)))).scalars())
 
     async def retired_of(self, image_id: UUID) -> list[str]:
+        """Returns the keys of an image's retired results."""
         return [row["key"] for row in await self._db.rows(self._retired_of, {"job_id": image_id})]
 
     async def retired_for(self, age: timedelta, limit: int) -> list[str]:
+        """Returns the keys of results that were retired at least so long ago."""
         oldest = select(_R.key).where(_R.retired_at <= self._db.after(-age)).order_by(_R.retired_at).limit(limit)
         return list((await self._db.execute(oldest)).scalars())
 
     async def forget_retired(self, keys: Collection[str]) -> None:
+        """Call this after their objects are deleted."""
         await self._db.execute(delete(RETIRED_RESULTS).where(_R.key.in_(keys)))
 
 

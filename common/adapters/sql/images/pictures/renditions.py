@@ -1,9 +1,9 @@
-"""The RenditionStore: adds jobs to an image, and finds them by their processing."""
+"""Adds renditions to an image after its upload, and finds them by their processing."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import cast
+from typing import NamedTuple, cast
 from uuid import UUID
 
 from sqlalchemy import Text, bindparam, case, func, select
@@ -28,7 +28,9 @@ from common.domain.images.rendition import Rendition
 from common.domain.images.window import Window
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Standing
-from common.ports.rendition_store import GiveName, LinkedRendition
+
+# Points a name at the rendition, in the transaction that has stored or found it.
+GiveName = Callable[[ImageEdit, Rendition], None]
 
 _C = RENDITIONS.c
 _IS_THE_RENDITION = (_C.image_id == OF_IMAGE) & (_C.processing == bindparam("of_processing", type_=Text))
@@ -36,7 +38,16 @@ _LOCKING_UNTRASHED = LOCKING_IMAGE.where(IMAGES.c.trashed_at.is_(None))
 _COUNTING = select(func.count()).where(_C.image_id == OF_IMAGE, ~_C.is_check)
 
 
-class SqlRenditionStore:
+class LinkedRendition(NamedTuple):
+    """A rendition, with as much of its image's standing as concerns a link."""
+
+    rendition: Rendition
+    standing: Standing
+
+
+class RenditionStore:
+    """Each method is one transaction."""
+
     def __init__(self, database: Database, limiter: OwnerLimiter) -> None:
         self._db = database
         self._limiter = limiter
@@ -64,6 +75,16 @@ class SqlRenditionStore:
         *,
         give: GiveName | None = None,
     ) -> Job | None:
+        """Stores a further rendition of an upload, and gives it the name, if any, through `give` or else `give_name`.
+
+        Returns its job, or the one that the name has if `give` has chosen another. If `give` raises, nothing changes.
+
+        If the upload has a rendition with the same processing already, this returns that one. If it is asked for by
+        name and `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone,
+        or is trashed and `even_in_trash` is False.
+        Raises TooManyRenditions if the upload would have more than `max_renditions`, and QuotaExceeded as
+        `ImageStore.add` does, also for a retry. Raises RemakePending as `give_name` does.
+        """
         async with self._limiter.slot(new.owner, max_stored_bytes), self._db.transaction() as connection:
             # Whoever adds a rendition to this image, or deletes it, waits here.
             image = {"of_image": new.image_id}
@@ -101,6 +122,10 @@ class SqlRenditionStore:
     async def retry_renditions(
         self, upload: Original, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
     ) -> list[Job]:
+        """Queues those of the upload's jobs in `expected_bytes` that `may_be_retried`, and returns them.
+
+        Queues none if the upload is gone or trashed. Raises QuotaExceeded unless all fit.
+        """
         async with self._limiter.slot(upload.owner, max_stored_bytes), self._db.transaction() as connection:
             image = {"of_image": upload.id}
             image_row = await self._locking_image.one(connection, image)
@@ -117,10 +142,15 @@ class SqlRenditionStore:
             return await change_jobs_in(self._db, connection, changing)
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
+        """Returns an image's rendition with this canonical processing.
+
+        Returns None while the image is in the trash.
+        """
         row = first_or_none(await self._db.rows(self._selecting, {"of_image": image_id, "of_processing": processing}))
         return None if row is None or row["trashed_at"] else to_rendition(row, row["filename"])
 
     async def linked(self, image_id: UUID, processing: str) -> LinkedRendition | None:
+        """Returns the same rendition in one query, also while the image is in the trash."""
         parameters = {"of_image": image_id, "of_processing": processing}
         row = await read_with_refusal(self._db, self._selecting_linked, parameters)
         if row is None:
