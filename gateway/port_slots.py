@@ -79,11 +79,17 @@ POOLS = {
         reads="webhook webhooks_of",
     ),
     "upkeep": _methods(
-        searches="backlog deleted_images due_work known_images pinned scan scan_deletions scan_variants trashed_before",
-        changes="claim_chore forget_deliveries forget_expired_keys purge record_claim record_place "
-        "remove_rollback_files replace_sign_record set_retention_clock",
-        reads="connection_usage database_id databases_with_changed_collation estimated_rows has_claim "
-        "has_search_index instance now retention_clock sign_record was_transferred",
+        searches="deleted_images due_work known_images pinned scan scan_deletions scan_variants trashed_before",
+        changes="claim_chore forget_deliveries forget_expired_keys purge remove_rollback_files set_retention_clock",
+        reads="estimated_rows now retention_clock",
+    ),
+    "ownership": _methods(
+        changes="record_claim record_place replace_sign_record",
+        reads="database_id has_claim instance sign_record was_transferred",
+    ),
+    "health": _methods(
+        searches="backlog",
+        reads="connection_usage databases_with_changed_collation has_search_index",
         free="probe_standby",
     ),
     "api_keys": _methods(changes="add_api_key note_api_key_use remove_api_key", reads="all_api_keys"),

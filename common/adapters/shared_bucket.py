@@ -9,6 +9,7 @@ a repair stores an original only with its recorded checksum, and a variant is ma
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from common.domain.sign_of_life import (
@@ -25,7 +26,7 @@ from common.errors import BlobNotFound
 from common.ports.blob_store import CLAIM_BYTES, CLAIM_KEY, SIGN_BYTES, BlobStore, Bucket, sign_key
 
 if TYPE_CHECKING:
-    from common.adapters.sql.jobs.upkeep import Upkeep
+    from common.adapters.sql.ownership import Ownership
 
 # `doctor` removes what it has stored there.
 _PROBES = "doctor/"
@@ -44,9 +45,16 @@ class _Reading:
 class GuardedBlobStore:
     """Passes every call on, but deletes nothing while there is a `Hold`."""
 
-    def __init__(self, blobs: BlobStore, upkeep: Upkeep, is_clone: Callable[[], Awaitable[bool]]) -> None:
+    def __init__(
+        self,
+        blobs: BlobStore,
+        ownership: Ownership,
+        now: Callable[[], Awaitable[datetime]],
+        is_clone: Callable[[], Awaitable[bool]],
+    ) -> None:
         self._blobs = blobs
-        self._upkeep = upkeep
+        self._ownership = ownership
+        self._now = now
         self._is_clone = is_clone
         self._may_delete = False
         self._followed: str | None = None
@@ -69,7 +77,7 @@ class GuardedBlobStore:
         reading = await self._read()
         if reading is None:
             return Hold.UNCLAIMED
-        now = await self._upkeep.now()
+        now = await self._now()
 
         if reading.hold is None:
             if is_renewal_due(reading.found, reading.record, reading.instance, now):
@@ -79,14 +87,14 @@ class GuardedBlobStore:
             if may_take_over(reading.found, record):
                 await self._sign(reading, after_signing(reading.found, record, now))
                 return await self.deletion_hold()
-            await self._upkeep.replace_sign_record(reading.record, record)
+            await self._ownership.replace_sign_record(reading.record, record)
         return reading.hold
 
     async def _sign(self, reading: _Reading, record: SignRecord) -> None:
         """Writes the record's sign, unless another program of this database was quicker."""
-        if await self._upkeep.replace_sign_record(reading.record, record):
+        if await self._ownership.replace_sign_record(reading.record, record):
             content = str(Sign(reading.instance, record.number)).encode()
-            await self._blobs.put(Bucket.RAW, sign_key(await self._upkeep.database_id()), content, "text/plain")
+            await self._blobs.put(Bucket.RAW, sign_key(await self._ownership.database_id()), content, "text/plain")
             self._followed = reading.instance
 
     async def _read(self) -> _Reading | None:
@@ -95,10 +103,10 @@ class GuardedBlobStore:
             self._may_delete = False
             return None
         # The store comes first, because a sign is recorded before it is written.
-        content = await self._content(sign_key(await self._upkeep.database_id()), SIGN_BYTES)
+        content = await self._content(sign_key(await self._ownership.database_id()), SIGN_BYTES)
         found = None if content is None else Sign.parse(content)
-        record = await self._upkeep.sign_record()
-        instance = await self._upkeep.instance()
+        record = await self._ownership.sign_record()
+        instance = await self._ownership.instance()
 
         hold = hold_of(found, record, instance, self._followed)
         self._may_delete = hold is None
@@ -108,7 +116,7 @@ class GuardedBlobStore:
 
     async def _is_claimed_by_another(self) -> bool:
         token = await self._content(CLAIM_KEY, CLAIM_BYTES)
-        return token is not None and not await self._upkeep.has_claim(token)
+        return token is not None and not await self._ownership.has_claim(token)
 
     async def _content(self, key: str, max_bytes: int) -> bytes | None:
         try:

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from common.adapters.sql.accounts.tickets import TicketStore
     from common.adapters.sql.events.log import EventLog
     from common.adapters.sql.events.webhooks import WebhookStore
+    from common.adapters.sql.health import DatabaseHealth
     from common.adapters.sql.images.embedded import EmbeddedStore
     from common.adapters.sql.images.hiding.hidden_files import HiddenFileStore
     from common.adapters.sql.images.keys.image_keys import ImageKeyStore
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
     from common.adapters.sql.jobs.reports import ReportStore
     from common.adapters.sql.jobs.store import JobStore
     from common.adapters.sql.jobs.upkeep import Upkeep
+    from common.adapters.sql.ownership import Ownership
     from common.adapters.sql.sources.paths import PathStore
     from common.adapters.sql.sources.variants import VariantStore
 
@@ -75,6 +77,8 @@ class Stores:
     events: EventLog
     webhooks: WebhookStore
     upkeep: Upkeep
+    ownership: Ownership
+    health: DatabaseHealth
     api_keys: ApiKeyStore
     accounts: AccountStore
     quotas: QuotaStore

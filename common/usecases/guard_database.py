@@ -48,7 +48,7 @@ class DatabaseGuard:
             except NotMigrated:
                 self.is_verified = False
                 raise
-            if self._has_development_key and await self._ports.upkeep.was_transferred():
+            if self._has_development_key and await self._ports.ownership.was_transferred():
                 self.refusal = (
                     f"everybody knows the development key, and this database came from `transfer`. {CARRY_KEY_OVER}"
                 )

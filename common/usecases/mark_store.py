@@ -62,7 +62,7 @@ def advice_for(hold: Hold) -> str:
 
 async def read_ownership(ports: Ports) -> Ownership:
     """Reads the markers, and changes none. Raises Unavailable."""
-    own = _marker_of(await ports.upkeep.database_id())
+    own = _marker_of(await ports.ownership.database_id())
     markers = await _markers(ports.blobs)
     if not markers:
         return Ownership.UNMARKED
@@ -138,18 +138,18 @@ async def write_claim(ports: Ports) -> None:
     """
     await _create_buckets(ports.blobs)
     token = secrets.token_hex(CLAIM_BYTES // 2).encode()
-    await ports.upkeep.record_claim(token)
+    await ports.ownership.record_claim(token)
     await ports.blobs.put(Bucket.RAW, CLAIM_KEY, token, "text/plain")
     # Every database knows the number 0, also one that isn't migrated yet.
-    sign = str(Sign(await ports.upkeep.instance(), 0)).encode()
-    await ports.blobs.put(Bucket.RAW, sign_key(await ports.upkeep.database_id()), sign, "text/plain")
-    await ports.upkeep.record_place()
+    sign = str(Sign(await ports.ownership.instance(), 0)).encode()
+    await ports.blobs.put(Bucket.RAW, sign_key(await ports.ownership.database_id()), sign, "text/plain")
+    await ports.ownership.record_place()
 
 
 async def keep_only_own_marker(ports: Ports) -> int:
     """Adds this database's marker, and returns how many others it has removed. Raises Unavailable."""
     await _create_buckets(ports.blobs)
-    own = _marker_of(await ports.upkeep.database_id())
+    own = _marker_of(await ports.ownership.database_id())
     markers = await _markers(ports.blobs)
     if own not in markers:
         await _add_marker(ports)
@@ -185,7 +185,7 @@ async def _markers(blobs: BlobStore) -> set[str]:
 
 
 async def _add_marker(ports: Ports) -> None:
-    await ports.blobs.put(Bucket.RAW, _marker_of(await ports.upkeep.database_id()), _CONTENT, "text/plain")
+    await ports.blobs.put(Bucket.RAW, _marker_of(await ports.ownership.database_id()), _CONTENT, "text/plain")
 
 
 async def _create_buckets(blobs: BlobStore) -> None:

@@ -113,7 +113,9 @@ def _one_process(
     stores = configured_stores(settings, database)
     return Ports(
         **vars(stores),
-        blobs=blobs if is_on_disk else cast(BlobStore, GuardedBlobStore(blobs, stores.upkeep, is_clone)),
+        blobs=blobs
+        if is_on_disk
+        else cast(BlobStore, GuardedBlobStore(blobs, stores.ownership, stores.upkeep.now, is_clone)),
         queue=queue,
         messages=queue,
         gauge=queue,
@@ -173,7 +175,10 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
     stores = configured_stores(settings, database)
     return Ports(
         **vars(stores),
-        blobs=cast(BlobStore, GuardedBlobStore(blobs, stores.upkeep, partial(is_in_another_place, database))),
+        blobs=cast(
+            BlobStore,
+            GuardedBlobStore(blobs, stores.ownership, stores.upkeep.now, partial(is_in_another_place, database)),
+        ),
         queue=queue,
         messages=queue,
         gauge=queue if isinstance(queue, QueueGauge) else None,

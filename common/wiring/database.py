@@ -19,6 +19,7 @@ def sql_stores(database: Database, *, keeps_audit: bool = True, remembers_names:
     from common.adapters.sql.accounts.quotas import QuotaStore
     from common.adapters.sql.accounts.store import AccountStore
     from common.adapters.sql.events import log, webhooks
+    from common.adapters.sql.health import DatabaseHealth
     from common.adapters.sql.images import embedded
     from common.adapters.sql.images.adding.owner_limits import OwnerLimiter
     from common.adapters.sql.images.hiding import hidden_files
@@ -29,6 +30,7 @@ def sql_stores(database: Database, *, keeps_audit: bool = True, remembers_names:
     from common.adapters.sql.jobs import dispatch, reports, upkeep
     from common.adapters.sql.jobs.mark_queued import PublishedBatch
     from common.adapters.sql.jobs.store import JobStore
+    from common.adapters.sql.ownership import Ownership
     from common.adapters.sql.sources import paths
     from common.adapters.sql.sources.variants import VariantStore
 
@@ -50,6 +52,8 @@ def sql_stores(database: Database, *, keeps_audit: bool = True, remembers_names:
         events=log.EventLog(database),
         webhooks=webhooks.WebhookStore(database),
         upkeep=upkeep.Upkeep(database),
+        ownership=Ownership(database),
+        health=DatabaseHealth(database),
         api_keys=api_keys.ApiKeyStore(database),
         accounts=AccountStore(database),
         quotas=QuotaStore(database),

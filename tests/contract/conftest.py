@@ -10,7 +10,6 @@ import pytest
 
 from common.adapters.sql.accounts.quotas import QuotaStore
 from common.adapters.sql.connections.sqlite_executor import SqliteExecutor
-from common.adapters.sql.jobs.upkeep import Upkeep
 from common.config.settings import Settings
 from gateway.state import Gateway
 from tests.conftest import require_url
@@ -150,7 +149,7 @@ async def _make_idle(store: SqlStores) -> None:
 
 
 @pytest.fixture
-def upkeep(images: AllStores) -> Upkeep:
+def upkeep(images: AllStores) -> AllStores:
     """Of the same rows."""
     return images
 

@@ -34,7 +34,7 @@ async def measure(ports: Ports, tally: Tally) -> int:
     """
     unfinished = None
     try:
-        backlog = await ports.upkeep.backlog()
+        backlog = await ports.health.backlog()
         render_calls = await ports.renders.waiting()
         await _measure_need(ports, tally, backlog.claimable, render_calls)
     except Unavailable as error:

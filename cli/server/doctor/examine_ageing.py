@@ -110,7 +110,7 @@ def _expiry_text(end: datetime, now: datetime) -> str:
 
 async def _check_collation(ports: Ports) -> list[Finding]:
     """Warns if PostgreSQL sorts text differently than when its indexes were built, as after a system upgrade."""
-    names = await ports.upkeep.databases_with_changed_collation()
+    names = await ports.health.databases_with_changed_collation()
     if not names:
         return []
     name, *others = names

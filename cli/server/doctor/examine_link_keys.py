@@ -15,7 +15,7 @@ async def examine_link_keys(settings: Settings, ports: Ports) -> Finding:
     if not settings.has_development_link_key:
         return Finding(detail="LINK_KEYS doesn't have the development key")
     detail = "LINK_KEYS has the development key, so anybody can sign links"
-    if await ports.upkeep.was_transferred():
+    if await ports.ownership.was_transferred():
         return Finding(
             level=Grade.FAILED, detail=f"{detail}; gateways refuse it after `transfer`", advice=CARRY_KEY_OVER
         )

@@ -30,7 +30,7 @@ OLD_SNAPSHOT_TRANSACTIONS = 20_000
 async def examine_database(ports: Ports) -> Finding:
     """Checks that the database responds, and reports the worst of the faults that slow or block it."""
     await ports.images.check()
-    standby = await ports.upkeep.probe_standby(STANDBY_SECONDS)
+    standby = await ports.health.probe_standby(STANDBY_SECONDS)
     if standby and not standby.confirms:
         return Finding(
             level=Grade.FAILED,
@@ -55,7 +55,7 @@ async def examine_database(ports: Ports) -> Finding:
 
 
 async def _check_free_connections(ports: Ports) -> Finding | None:
-    usage = await ports.upkeep.connection_usage()
+    usage = await ports.health.connection_usage()
     if not usage:
         return None
     used, allowed = usage
@@ -89,7 +89,7 @@ async def _check_oldest_snapshot(ports: Ports) -> Finding | None:
 
 
 async def _check_search_index(ports: Ports) -> Finding | None:
-    if await ports.upkeep.has_search_index():
+    if await ports.health.has_search_index():
         return None
     return Finding(
         level=Grade.WARNING,
@@ -187,7 +187,7 @@ async def examine_backlog(ports: Ports) -> Finding:
         return Finding(
             level=Grade.FAILED, detail="can't be read until the database is migrated", advice=ADVICE["backlog"]
         )
-    backlog = await ports.upkeep.backlog()
+    backlog = await ports.health.backlog()
     waiting = ", ".join(
         f"{count} {status}{_since_text(backlog.oldest_seconds[status])}" for status, count in backlog.images.items()
     )

@@ -253,7 +253,7 @@ async def test_a_database_of_an_hour_ago_heals_itself(installation: Installation
 
         # and nothing is left to do
         async def all_is_quiet() -> bool:
-            backlog = await ports.upkeep.backlog()
+            backlog = await ports.health.backlog()
             return (
                 not any(backlog.images.values()) and without_object() == 0 and (await ports.queue.depths())["dead"] >= 2
             )

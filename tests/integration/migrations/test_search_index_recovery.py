@@ -165,7 +165,7 @@ async def test_role_that_cannot_build_the_index_still_migrates(migrated):
         await execute(migrated, f"DROP ROLE {role}")
     assert not await value(migrated, IS_INDEXED)
     async with opened(migrated) as store:
-        assert not await store.ports["upkeep"].has_search_index()
+        assert not await store.ports["health"].has_search_index()
 
 
 def test_doctor_names_a_missing_index_until_sqlite_is_migrated(tmp_path):

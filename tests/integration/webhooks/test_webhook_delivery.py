@@ -267,7 +267,7 @@ async def test_a_sender_pauses_after_a_call_without_a_response(
 async def test_deliveries_are_kept_as_long_as_events(store: SqlStores) -> None:
     hook = webhook()
     await store.add_webhook(hook, 1)
-    ports = replace(World().ports, upkeep=store)
+    ports = replace(World().ports, upkeep=store, health=store)
 
     async def chores(keep_events_for: timedelta) -> int:
         policy = UpkeepPolicy(sweep_every=HOLD, grace=HOLD, keep_for=None, keep_events_for=keep_events_for)

@@ -113,7 +113,7 @@ def end_holds(system: System) -> None:
 
 def wait_until_delivered(system: System) -> None:
     async def is_left(ports: Ports) -> bool:
-        return (await ports.upkeep.backlog()).undelivered_seconds > 0
+        return (await ports.health.backlog()).undelivered_seconds > 0
 
     wait_until(lambda: not system.inventory.with_ports(is_left), "all webhooks to be delivered", DELIVERED_SECONDS)
 

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import yaml
 
-from common.adapters.sql.jobs.upkeep import Backlog
+from common.adapters.sql.health import Backlog
 from common.domain.jobs.job import Lane
 from common.domain.jobs.report import Tally
 from common.observability.telemetry import UNFINISHED, WORKERS_WANTED
@@ -111,7 +111,7 @@ class Cluster:
 
     async def _work(self, pod, start_seconds):
         await asyncio.sleep(start_seconds)
-        ports = SimpleNamespace(upkeep=self, renders=self, reports=self, blobs=FakeBlobStore(), gauge=None)
+        ports = SimpleNamespace(upkeep=self, health=self, renders=self, reports=self, blobs=FakeBlobStore(), gauge=None)
         slots = RenderSlots(1)
         tally = Tally()
         self._start(self._measure(pod, ports, tally))

@@ -12,6 +12,8 @@ from common.ports import Ports
 
 PORTS = (
     *("images", "renditions", "remakes", "keys", "catalog", "jobs", "dispatch", "tickets", "upkeep"),
+    "ownership",
+    "health",
     "blobs",
     "queue",
     "gauge",

@@ -16,7 +16,7 @@ from gateway.admission import Limit, Shares
 from gateway.paid_ports import one_slot, paid_ports
 from gateway.port_slots import POOLS, Pool
 
-PORTS = vars(sql_stores(MagicMock())) | {"blobs": BlobStore}
+PORTS = vars(sql_stores(MagicMock(pool_size=1))) | {"blobs": BlobStore}
 ALICE = Payer("alice")
 
 

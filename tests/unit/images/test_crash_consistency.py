@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from cli.pictures.failed.find_jobs import FailedFilter, find_failed
+from common.adapters.sql.health import DatabaseHealth
 from common.adapters.sql.images.hiding.hidden_files import HiddenFileStore
 from common.adapters.sql.images.keys.image_keys import ImageKeyStore
 from common.adapters.sql.images.listing.catalog import Catalog
@@ -26,6 +27,7 @@ from common.adapters.sql.images.store import ImageStore
 from common.adapters.sql.jobs.dispatch import DispatchStore
 from common.adapters.sql.jobs.store import JobStore
 from common.adapters.sql.jobs.upkeep import Upkeep
+from common.adapters.sql.ownership import Ownership
 from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import Image
@@ -640,6 +642,8 @@ PORTS: dict[str, type] = {
     "jobs": JobStore,
     "dispatch": DispatchStore,
     "upkeep": Upkeep,
+    "ownership": Ownership,
+    "health": DatabaseHealth,
     "blobs": BlobStore,
     "queue": JobQueue,
     "gauge": QueueGauge,
@@ -648,17 +652,17 @@ PORTS: dict[str, type] = {
     "notifier": StatusNotifier,
 }
 READ_ONLY = {
-    *("upkeep.due_work", "upkeep.estimated_rows", "upkeep.connection_usage", "images.oldest_snapshot"),
-    "upkeep.databases_with_changed_collation",
-    "upkeep.database_id",
-    "upkeep.has_claim",
+    *("upkeep.due_work", "upkeep.estimated_rows", "health.connection_usage", "images.oldest_snapshot"),
+    "health.databases_with_changed_collation",
+    "ownership.database_id",
+    "ownership.has_claim",
     *("hidden_files.blocking", "images.bearing_marks", "images.takedown_traces", "renditions.linked"),
     "upkeep.known_images",
-    "upkeep.has_search_index",
+    "health.has_search_index",
     "upkeep.retention_clock",
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
     *("blobs.check_free_space", "blobs.write_fault"),
-    *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "upkeep.probe_standby"),
+    *("health.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "health.probe_standby"),
     *(
         "blobs.upload_link",
         "blobs.upload_origin",
@@ -677,7 +681,7 @@ READ_ONLY = {
         "keys.earlier_versions",
         "catalog.candidate_ids",
         "catalog.bytes_under",
-        "upkeep.was_transferred",
+        "ownership.was_transferred",
         "keys.is_pinned",
         "upkeep.pinned",
     ),
@@ -708,10 +712,10 @@ APART |= {"images.lend_placeholders"}
 # This touches no image. If it is lost, the next round of chores sets it.
 APART |= {"upkeep.set_retention_clock"}
 # This touches no image. If it is lost, the operator repeats `claim-bucket`.
-APART |= {"upkeep.record_place", "upkeep.record_claim"}
+APART |= {"ownership.record_place", "ownership.record_claim"}
 # These touch no image: see tests/unit/upkeep/test_sign_of_life.py.
 APART |= {"blobs.deletion_hold", "blobs.renew_sign"}
-APART |= {"upkeep.instance", "upkeep.sign_record", "upkeep.replace_sign_record"}
+APART |= {"ownership.instance", "ownership.sign_record", "ownership.replace_sign_record"}
 # tests/chaos/test_process_faults.py kills workers before and after this.
 APART |= {"jobs.complete_batch"}
 

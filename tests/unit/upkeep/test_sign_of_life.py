@@ -76,7 +76,7 @@ class Database:
         self.programs = [self.new_program() for _ in range(self.site.random.randint(1, 3))]
 
     def new_program(self):
-        return GuardedBlobStore(self.site, self, lambda: asyncio.sleep(0, False))
+        return GuardedBlobStore(self.site, self, self.now, lambda: asyncio.sleep(0, False))
 
     def snapshot(self):
         other = copy(self)
@@ -94,7 +94,7 @@ class Database:
         return results
 
     async def claim(self):
-        await write_claim(SimpleNamespace(blobs=self.new_program(), upkeep=self))
+        await write_claim(SimpleNamespace(blobs=self.new_program(), ownership=self))
 
     async def database_id(self):
         return "id"

@@ -14,7 +14,7 @@ from uuid import UUID, uuid4
 import asyncpg
 
 from common.adapters.sql.connections.engine import connected, open_engine
-from common.adapters.sql.jobs.upkeep import CLAIM, TRANSFERRED
+from common.adapters.sql.ownership import CLAIM, TRANSFERRED
 from common.adapters.sql.schema.migrate import current_revision, head_revision
 from common.adapters.sql.schema.snapshot import Snapshot
 from common.errors import NotMigrated, Unavailable
