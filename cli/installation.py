@@ -17,6 +17,7 @@ from common.errors import Unavailable, WrongConfiguration
 
 if TYPE_CHECKING:
     from common.config.settings import Settings
+    from common.domain.sources.source import Source
     from common.ports import Ports
 
 
@@ -133,12 +134,20 @@ def run_with_ports[T](settings: Settings, work: Callable[[Ports], Awaitable[T]],
     from common.wiring import open_ports
 
     async def open_and_work() -> T:
-        async with open_ports(settings) as ports:
+        async with open_ports(settings, sources=_sources_of(settings)) as ports:
             await _check_database(settings, ports, only_reads=only_reads)
             with confirmed_reads(enabled=not only_reads):
                 return await work(ports)
 
     return asyncio.run(open_and_work())
+
+
+def _sources_of(settings: Settings) -> list[Source]:
+    if not settings.sources:
+        return []  # This spares the command the import of the dialects.
+    from gateway.url_settings import served_sources
+
+    return list(served_sources(settings).values())
 
 
 async def _check_database(settings: Settings, ports: Ports, *, only_reads: bool) -> None:

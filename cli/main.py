@@ -86,8 +86,10 @@ def gateway(check: CHECK = False) -> None:
     """Run the HTTP gateway."""
     from cli.running import run
     from common.config.settings import load
+    from gateway.url_settings import check_url_settings
 
     settings = load()
+    check_url_settings(settings)
     if check:
         from cli.server.check_start import check_gateway
 
@@ -168,12 +170,15 @@ def standalone(
     from cli.server.standalone import run_standalone
     from common.config.overridden_settings import warn_of_overridden
     from common.config.settings import load_draft
+    from gateway.url_settings import check_url_settings
 
     listener = None
     if port == 0:
         listener = announce_free_port("127.0.0.1")
         port = port_of(listener)
-    settings = with_trial_sources(standalone_settings(port, data), source or [])
+    settings = standalone_settings(port, data)
+    check_url_settings(settings)
+    settings = with_trial_sources(settings, source or [])
     if sample_folder and not source:
         settings = with_sample_source(settings, sample_folder)
     # `standalone` replaces some of the user's settings, such as the object store. Tell the user which.

@@ -24,6 +24,7 @@ from common.domain.sources.source import PREFIX, decoded_path
 from common.errors import ImageNotFound
 from gateway.dialects import imgix
 from gateway.dialects.imgix.query import with_plain_separators
+from gateway.url_settings import build_url_parser
 
 USAGE = (
     "give a source's URL in quotes, as in '/s/photos/sample.jpg?w=400&blur=20', "
@@ -125,7 +126,7 @@ def _source_path(settings: Settings, url: SplitResult) -> str:
     path = url.path
     base_path = urlsplit(settings.base_url).path
     # A source may have a host of its own, whose URLs leave out `/s/NAME/`.
-    source_root = settings.url_parser.hosts.get(url.hostname or "")
+    source_root = build_url_parser(settings).hosts.get(url.hostname or "")
     if source_root:
         path = source_root + path.removeprefix("/")
     elif path.startswith(base_path + PREFIX):

@@ -132,6 +132,7 @@ def create_app(
         and route.methods == {"GET"}
     ]
     waiting = [Middleware(AwaitDatabase, guard)] if guard else []
+    gateway = Gateway(settings, ports, stopping, guard)
     app = _Api(
         title="Image processor",
         version=installed_version(),
@@ -141,11 +142,15 @@ def create_app(
         redoc_url=None,
         responses=DOCUMENTED,
         redirect_slashes=False,
-        middleware=[*middleware(settings), *waiting, Middleware(RouterBypass, pictures, API_PREFIX)],
+        middleware=[
+            *middleware(settings, gateway.url_parser),
+            *waiting,
+            Middleware(RouterBypass, pictures, API_PREFIX),
+        ],
         # The middleware does these. FastAPI would look for their providers in every request.
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
-    app.state.gateway = Gateway(settings, ports, stopping, guard)
+    app.state.gateway = gateway
     app.state.dependencies = app.state.gateway.dependencies
     install_problems(app)
     # With `include_router`, FastAPI would search each router on the way, and the right one twice.

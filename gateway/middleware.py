@@ -37,7 +37,7 @@ from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, SOURCE_S
 from common.observability.timings import Timings
 from common.observability.tracing import NO_SPAN, Span, is_tracing, mark_failed, span
 from gateway.dialects.imgproxy.info import INFO
-from gateway.dialects.url_parser import IMGPROXY, THUMBOR
+from gateway.dialects.url_parser import IMGPROXY, THUMBOR, UrlParser
 from gateway.http.any_origin import AnyOrigin
 from gateway.http.forwarded import is_forwarded_to
 from gateway.http.head_limits import MAX_ADDRESS_BYTES, MAX_CLOUD_ADDRESS_BYTES, MAX_HEADER_BYTES, MAX_HEADERS
@@ -68,27 +68,25 @@ _LONG_SEGMENT = re.compile(
 _sent_bytes_of = cache(SOURCE_SENT_BYTES.labels)
 
 
-def middleware(settings: Settings) -> list[Middleware]:
+def middleware(settings: Settings, url_parser: UrlParser) -> list[Middleware]:
     """The outermost comes first.
 
     CORS is outside everything that responds with an error, so that pages can read the errors too.
     """
     is_server = settings.mode == "server"
     cors = [Middleware(Cors, **_cors(settings.cors_origins, settings.is_standalone))] if settings.cors_origins else []
-    hosts = settings.url_parser.hosts
+    hosts = url_parser.hosts
     hides_probes = is_server or settings.hide_metrics
     # With a public URL, the route of /metrics asks for an admin, who may come through a proxy.
     probes = (READINESS,) if has_public_url(settings) else PRIVATE
     # The paths that HostRoots makes of /metrics.
     metrics_at_hosts = {root + METRICS.removeprefix("/"): host for host, root in hosts.items()}
     shared_root = (
-        [Middleware(SharedRoot, IMGPROXY, settings.url_parser.imgproxy_path_pattern)]
-        if is_server and settings.sources
-        else []
+        [Middleware(SharedRoot, IMGPROXY, url_parser.imgproxy_path_pattern)] if is_server and settings.sources else []
     )
     public_path = path_of(settings.base_url)
     return [
-        Middleware(RequestRecord, settings.imgproxy.path_prefix),
+        Middleware(RequestRecord, url_parser.imgproxy.path_prefix),
         *([Middleware(HostRoots, hosts, "/health")] if hosts else []),
         *shared_root,
         # Before every layer that decides by the path. What is left of the path may be one of imgproxy's.

@@ -44,6 +44,7 @@ from gateway.sources.send_file import SourceFiles
 from gateway.sources.show_picture import SourcePictures
 from gateway.sources.trial_access import TrialAccess
 from gateway.uploads.accept_upload import UploadPolicy
+from gateway.url_settings import build_url_parser
 
 # How many renditions of an image a request may keep in memory while it waits. Each can take 9 KiB.
 MAX_HELD_RENDITIONS = 2
@@ -65,6 +66,8 @@ class Gateway:
 
         `guard`: judges the database.
         """
+        self.url_parser = build_url_parser(settings, ports.sources.all())
+        sources = self.url_parser.sources
         settings.warn_of_unusable_watermark()
         self.settings = settings
         self.ports = ports
@@ -78,19 +81,19 @@ class Gateway:
         self.repairs = ResultRepairs(ports, self.limits, self.renditions.stale_after, self.stopping)
         self.links = LinkedPictures(ports, self.limits, self.renditions, self.stopping)
         self.sources = SourcePictures(
-            ports, self.limits, self.uploads, settings.import_seconds, self.stopping, settings.named_sources.values()
+            ports, self.limits, self.uploads, settings.import_seconds, self.stopping, sources.values()
         )
         self.files = SourceFiles(ports, self.limits, self.sources.records, self.sources.lookups)
         self.variant_files = VariantFiles(ports, self.limits)
-        self.trial_access = TrialAccess(settings.named_sources.values() if settings.is_standalone else ())
+        self.trial_access = TrialAccess(sources.values() if settings.is_standalone else ())
         self.previews = Previews(ports, self.limits, self.renditions, self.stopping)
         self.urls = UrlTranslator(ports, self.limits, self.renditions, self.sources)
         # Both by the cloud's name.
         self.cloud_pictures = {
             source.cloud.name: CloudPictures(
-                ports, self.limits, self.sources, source, source.cloud, presets_only=settings.url_parser.presets_only
+                ports, self.limits, self.sources, source, source.cloud, presets_only=self.url_parser.presets_only
             )
-            for source in settings.named_sources.values()
+            for source in sources.values()
             if source.cloud
         }
         self.cloud_uploads = {name: self._uploads_to(pictures) for name, pictures in self.cloud_pictures.items()}
@@ -100,13 +103,11 @@ class Gateway:
         self.overview = SharedOverview(ports, self.dependencies, is_one_process=settings.is_one_process)
         keep_for = timedelta(days=settings.event_days)
         self.events = EventFeed(ports, self._describe, keep_for, self.limits.reads, self.stopping)
-        for name in settings.named_sources:
+        for name in sources:
             count_source_from_zero(name)
 
     def _uploads_to(self, pictures: CloudPictures) -> CloudUploads:
-        transformer = Transformer(
-            self.ports, self.limits, self.uploads, self.settings.url_parser, self.sources, pictures
-        )
+        transformer = Transformer(self.ports, self.limits, self.uploads, self.url_parser, self.sources, pictures)
         return CloudUploads(self.ports, self.limits, self.uploads, pictures, transformer)
 
     def paid_ports(self, caller: Principal) -> Ports:

@@ -22,6 +22,7 @@ from gateway.app import create_app
 from gateway.http.metrics_port import listen_for_metrics
 from gateway.server import LimitedProtocol
 from gateway.tickets.routes.bucket_cors import applying_bucket_cors
+from gateway.url_settings import served_sources
 from gateway.watch_erasures import watching_erasures
 from worker.app import open_renderer, run_worker
 from worker.jobs.dispatch_due import refill_queues
@@ -43,13 +44,14 @@ async def running_service(
         prepare_database: migrates the database, and returns the built-in issuer if there is one.
         listener: the socket for the settings' port, if the caller has opened it.
     """
+    sources = served_sources(settings).values()
     listener = listener or listen(settings.gateway_host, settings.gateway_port, "--port")
     record_sources(settings)
     # Prepare the database in a thread while the render processes start, because both take about as long.
     preparing = asyncio.create_task(asyncio.to_thread(prepare_database, settings))
     async with (
         open_renderer(settings) as renderer,
-        open_ports(settings, issuer := await preparing, shares_keys=True) as ports,
+        open_ports(settings, issuer := await preparing, sources=sources, shares_keys=True) as ports,
         applying_bucket_cors(settings, ports.blobs),
     ):
         await _resume_jobs(settings, ports)

@@ -20,6 +20,7 @@ from common.config.settings import Settings, load_draft
 from common.config.source_fields import NAME, SourceFields, TrialSource, read_source, read_sources
 from common.errors import WrongConfiguration
 from common.observability.telemetry import log
+from gateway.url_settings import check_url_settings
 
 OPTION = "--source"
 MAX_NAME_LENGTH = 64
@@ -38,9 +39,11 @@ def with_trial_sources(settings: Settings, options: Sequence[str]) -> Settings:
     for name in sources.keys() - settings.sources.keys():
         sources[name] = TrialSource(origin=sources[name].origin, public=True, unsigned=("all",))
     try:
-        return standalone_settings(settings.gateway_port, settings.data_dir, sources=sources)
+        extended = standalone_settings(settings.gateway_port, settings.data_dir, sources=sources)
+        check_url_settings(extended)
     except WrongConfiguration as error:
         raise WrongConfiguration(OPTION, error.detail.removeprefix("SOURCES: ")) from None
+    return extended
 
 
 def with_sample_source(settings: Settings, folder: Path) -> Settings:

@@ -17,10 +17,12 @@ def check_link_key(settings: Settings) -> None:
 
 async def check_gateway(settings: Settings) -> None:
     """Raises WrongConfiguration if a gateway wouldn't start."""
-    from gateway.app import create_app  # here, because a worker doesn't need it
+    # These imports are here, because a worker doesn't need them.
+    from gateway.app import create_app
+    from gateway.url_settings import served_sources
 
     check_link_key(settings)
-    async with open_ports(settings) as ports:
+    async with open_ports(settings, sources=served_sources(settings).values()) as ports:
         create_app(settings, ports)
 
 

@@ -221,17 +221,22 @@ class GatewayProcess:
         from gateway.app import create_app
         from gateway.server import LimitedProtocol
         from gateway.tickets.routes.bucket_cors import applying_bucket_cors
+        from gateway.url_settings import served_sources
         from gateway.watch_erasures import watching_erasures
 
         settings = self._settings
         _set_up_process(settings)
+        sources = served_sources(settings).values()
         LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
         # The server sets this event when it begins to stop.
         stopping = asyncio.Event()
         scope["state"]["stopping"] = stopping
 
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), watching_process():
-            async with open_ports(settings, shares_keys=True) as ports, applying_bucket_cors(settings, ports.blobs):
+            async with (
+                open_ports(settings, sources=sources, shares_keys=True) as ports,
+                applying_bucket_cors(settings, ports.blobs),
+            ):
                 guard = DatabaseGuard(
                     ports, has_development_key=settings.has_development_link_key, is_verified=self._is_database_verified
                 )

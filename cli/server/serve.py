@@ -52,6 +52,7 @@ from common.ports import Ports
 from common.runtime.http_server import warn_of_platform_port
 from common.usecases.mark_store import MARKERS
 from common.wiring import is_folder_outdated, migrate_with_rollback_file
+from gateway.url_settings import check_url_settings
 
 
 def run_serve(
@@ -78,6 +79,7 @@ def run_serve(
 
     configure_logging(configured.log_level, configured.log_format)
     settings = server_settings(configured)
+    check_url_settings(settings)
     warn_of_overridden(configured, settings, "in `serve`")
     warn_of_platform_port(settings.gateway_port, "GATEWAY_PORT" if port is None else "--port")
     _warn_of_port_mismatch(settings)

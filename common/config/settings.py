@@ -8,9 +8,6 @@ the command `standalone`. The last two run in one process.
 
 A draft is a set of settings that won't run a service as it is. For example, `serve` loads a draft to learn its data
 folder, adds the values that are recorded there, and loads again. A draft skips some checks; see `as_draft`.
-
-Nearly every command loads the settings, and few need the URL dialects. So this package imports a dialect only inside
-the function that uses it.
 """
 
 import os
@@ -21,7 +18,7 @@ from contextvars import ContextVar
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 from uuid import UUID
 
 from pydantic import (
@@ -63,9 +60,6 @@ from common.domain.delivery.link import link_path
 from common.errors import WrongConfiguration
 from common.runtime.logins import FileSecret
 from common.runtime.plugins import load_plugins
-
-if TYPE_CHECKING:
-    from gateway.dialects.url_parser import UrlParser
 
 DEVELOPMENT_PASSWORDS = (
     "image_processor:image_processor@",
@@ -213,7 +207,6 @@ class Settings(
         if _is_draft.get():
             return self
         self._check_hosts(self.base_url)
-        self._check_protections()
         for name, source in self.sources.items():
             if has_only_own_files(source, self, self.one_process_dir):
                 raise WrongConfiguration(
@@ -268,23 +261,6 @@ class Settings(
             raise WrongConfiguration("LINK_KEYS", "set it as the server has it; its data folder has no link key")
         return super().signing_keys
 
-    @cached_property
-    def url_parser(self) -> UrlParser:
-        from gateway.dialects.url_parser import UrlParser
-
-        return UrlParser(
-            sources=self.named_sources,
-            presets=self.named_processings,
-            # If it bound only imgproxy's URLs, a visitor could get the whole picture in another dialect.
-            presets_only=self.presets_only or self.imgproxy_only_presets,
-            link_keys=self.signing_keys,
-            imgproxy=self.imgproxy,
-            thumbor=self.thumbor,
-            imgproxy_host=self.imgproxy_host,
-            thumbor_host=self.thumbor_host,
-            cloudinary_host=self.cloudinary_host,
-        )
-
     def link(
         self, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False
     ) -> str:
@@ -309,8 +285,8 @@ SECRETS = tuple(name for name, field in Settings.model_fields.items() if is_secr
 def as_draft() -> Iterator[None]:
     """Marks the settings that are loaded in the block as a draft, which won't run a service.
 
-    A draft skips the checks for production and of the sources' hosts, protections and folders. It also skips the
-    warnings of unused settings.
+    A draft skips the checks for production and of the sources' hosts and folders. It also skips the warnings
+    of unused settings.
     """
     token = _is_draft.set(True)
     try:

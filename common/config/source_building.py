@@ -1,19 +1,15 @@
 """Turns the sources as the operator wrote them (`SourceFields`) into the `Source` objects that the service uses.
 
-`build_sources` converts each source. `complete_sources` then compares the sources with each other, so that no public
-source reveals what another source keeps private, watermarked or blurred.
+They still lack the facts that depend on their protections, which only the gateway can read.
 """
 
-import os
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 
 from common.config.cloudinary import credentials
 from common.config.source_fields import SourceFields, TrialSource
 from common.domain.sources.beginnings import Beginnings
 from common.domain.sources.cloudinary import Cloud
-from common.domain.sources.source import DefaultPreset, Source
-from common.domain.sources.source_addresses import private_paths, protected_twins
+from common.domain.sources.source import Source
 
 
 def build_sources(sources: Mapping[str, SourceFields], account_of: Callable[[str], str]) -> list[Source]:
@@ -23,41 +19,11 @@ def build_sources(sources: Mapping[str, SourceFields], account_of: Callable[[str
     return [_build_source(name, fields, owners[name], all_prefixes) for name, fields in sources.items()]
 
 
-def complete_sources(sources: list[Source], preset: DefaultPreset | None) -> dict[str, Source]:
-    """Returns the sources by name, with the facts that depend on the other sources, and with a preset for all."""
-    resolved_sources = [resolve_symlinks(source) for source in sources]
-    # A private folder may lie within a public folder by its written path or by its real path. Both count.
-    private_as_written = private_paths(sources)
-    private_as_resolved = private_paths(resolved_sources)
-    twins = protected_twins(resolved_sources)
-    return {
-        source.name: replace(
-            source,
-            private_paths=tuple(private_as_written[source.name] | private_as_resolved[source.name]),
-            protected_twin=twins[source.name],
-            # The preset protects all sources alike, so it is added only after they have been compared.
-            default_preset=preset,
-            is_protected=source.is_protected or preset is not None,
-        )
-        for source in sources
-    }
-
-
-def resolve_symlinks(source: Source) -> Source:
-    """Returns the source with its folder's real path, so that two paths to one folder compare equal."""
-    if not source.is_folder:
-        return source
-    real_path = os.path.realpath(source.origin or "")
-    return replace(source, origin=real_path.rstrip("/") + "/")
-
-
 def _key_prefix(name: str, fields: SourceFields) -> str:
     return f"{name}/" if fields.key_prefix is None else fields.key_prefix
 
 
 def _build_source(name: str, fields: SourceFields, owner: str, all_prefixes: Beginnings) -> Source:
-    from gateway.dialects.protections import protections_of
-
     key_prefix = _key_prefix(name, fields)
     return Source(
         name=name,
@@ -79,7 +45,6 @@ def _build_source(name: str, fields: SourceFields, owner: str, all_prefixes: Beg
         missing=frozenset(fields.missing),
         max_bytes=fields.max_bytes,
         unsigned=frozenset(fields.unsigned),
-        is_protected=bool(protections_of(fields.defaults)),
         defaults=fields.defaults,
         imgix_token=fields.imgix_token.get_secret_value() if fields.imgix_token else None,
         cloud=_build_cloud(fields, owner, key_prefix, all_prefixes),

@@ -8,14 +8,12 @@ Each check raises WrongConfiguration for the first conflict that it finds.
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from common.config.source_fields import SourceFields
 from common.domain.sources.beginnings import Beginnings
-from common.domain.sources.protection_gaps import public_twins
 from common.domain.sources.source import Source
-from common.domain.steps import Hidden
 from common.errors import WrongConfiguration
 
 _LOOPBACK_HOSTS = ("localhost", "127.0.0.1")
@@ -99,38 +97,3 @@ def _check_origins_avoid(picture_hosts: set[str | None], sources: Mapping[str, S
                 f"{name}: origin: {origin.netloc} is a host of this service, which would ask itself; "
                 "name the server that has the files",
             )
-
-
-def check_protections(sources: list[Source]) -> None:
-    """Checks that no public source shows another source's pictures without that source's protections.
-
-    Protections are the watermarks, texts and hiding steps in a source's `defaults`. If two sources show the same
-    files, a visitor could otherwise get a picture without its watermark by changing the source's name in the URL.
-    """
-    for protected, public in public_twins(sources):
-        if not _has_protections_of(public, protected):
-            raise WrongConfiguration(
-                "SOURCES",
-                f"{public.name}: it would show the pictures of {protected.name} without the protections in that "
-                f"source's `defaults`; make {public.name} private, or give it the same `defaults`",
-            )
-
-
-def _has_protections_of(public: Source, protected: Source) -> bool:
-    """Returns whether `public` applies every protection that `protected` has."""
-    from gateway.dialects.protections import protections_of
-
-    actual = protections_of(public.defaults)
-    required = protections_of(protected.defaults)
-    if any(cover.step.hides is not Hidden.FACES for cover in required.covers):
-        # All defaults must be equal here, because a different crop or size would move the hidden area, or change the
-        # strength of a blur.
-        return public.defaults == protected.defaults
-
-    for field in fields(required):
-        protection = getattr(required, field.name)
-        if not protection or callable(protection):  # `plain` is a function, and no protection
-            continue
-        if getattr(actual, field.name) != protection:
-            return False
-    return True

@@ -1,7 +1,7 @@
 """Settings for sources, which show pictures by their path, and for the URLs of imgproxy, thumbor and Cloudinary.
 
-The operator writes each source as `SourceFields`. `named_sources` turns the fields into the `Source` objects that the
-rest of the service uses.
+The operator writes each source as `SourceFields`. `declared_sources` turns the fields into `Source` objects. The
+values that are written in a dialect of URL are checked and read in gateway/url_settings/.
 
 Terms:
 - An origin is the folder, bucket or web server that has a source's files.
@@ -11,26 +11,21 @@ Terms:
 
 import os
 import re
-from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 from urllib.parse import quote, unquote
 
 from pydantic import BaseModel, Field, SecretStr, field_validator, model_validator
 
 from common.config.peer_access import check_access_settings
 from common.config.setting_warnings import warn_once
-from common.config.source_building import build_sources, complete_sources, resolve_symlinks
-from common.config.source_conflicts import HostUse, check_aliases, check_hosts, check_key_prefixes, check_protections
+from common.config.source_building import build_sources
+from common.config.source_conflicts import HostUse, check_aliases, check_hosts, check_key_prefixes
 from common.config.source_fields import HostName, SourceFields, read_sources
 from common.config.value_parsing import SecretList
-from common.domain.sources.source import DefaultPreset, Source
+from common.domain.sources.source import Source
 from common.domain.sources.source_addresses import locate
-from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, WrongConfiguration
-
-if TYPE_CHECKING:
-    from gateway.dialects.imgproxy import Config as ImgproxyConfig
-    from gateway.dialects.thumbor import Config as ThumborConfig
+from common.errors import ImageNotFound, WrongConfiguration
 
 # Matches `a1b2,c3d4`.
 _HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
@@ -153,15 +148,9 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
     @field_validator("imgproxy_presets")
     @classmethod
-    def _check_imgproxy_presets(cls, value: list[str]) -> list[str]:
-        if not value:
-            return value
-        from gateway.dialects.imgproxy import Config as ImgproxyConfig
-
+    def _rejoin_imgproxy_presets(cls, value: list[str]) -> list[str]:
         # imgproxy allows `thumb = q:70`, which `parse_value` has split into ["thumb", "=", "q:70"]. Rejoin the parts.
-        presets = re.sub(r"\s*=\s*", "=", "\n".join(value)).splitlines()
-        ImgproxyConfig(presets=tuple(presets))  # the constructor parses each preset, and raises for a wrong one
-        return presets
+        return re.sub(r"\s*=\s*", "=", "\n".join(value)).splitlines()
 
     @model_validator(mode="after")
     def _check_salt_count(self) -> Self:
@@ -175,7 +164,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
     @model_validator(mode="after")
     def _check_source_conflicts(self) -> Self:
-        sources = self._build_sources()
+        sources = self.declared_sources()
         # A source without `owner` has an account of its own, so its keys can't overlap with another's.
         check_key_prefixes([source for source in sources if self.sources[source.name].owner and source.origin])
         check_aliases(self.sources)
@@ -207,7 +196,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         This is no validator, because a command may add the watermark's source after it has loaded the settings.
         The gateway calls it when all sources are known.
         """
-        address = self._watermark_address()
+        address = self.imgproxy_watermark_address
         if self.imgproxy_watermark_path and self.imgproxy_watermark_url:
             warn_once("IMGPROXY_WATERMARK_URL has no effect with IMGPROXY_WATERMARK_PATH.")
         if not address and self.imgproxy_watermark_opacity != 1:
@@ -227,85 +216,40 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
             path = unquote(address.removeprefix("file://"))
             return any(path.startswith(fields.address) for fields in self.sources.values() if fields.address)
         try:
-            locate(self._build_sources(), address, is_signed=True)
+            locate(self.declared_sources(), address, is_signed=True)
         except ImageNotFound:
             return False
         return True
 
-    @cached_property
-    def named_sources(self) -> dict[str, Source]:
-        """The sources by name, each completed with the facts that depend on the other sources."""
-        sources = self._build_sources()
-        return complete_sources(sources, self._protective_preset()) if sources else {}
+    def declared_sources(self) -> list[Source]:
+        """Returns each source as its own fields describe it.
 
-    @cached_property
-    def imgproxy(self) -> ImgproxyConfig:
-        from gateway.dialects.imgproxy import Config as ImgproxyConfig
-
-        prefix = (self.imgproxy_path_prefix or "").strip("/")
-        return ImgproxyConfig(
-            keys=tuple(zip(_decode_hex_list(self.imgproxy_key), _decode_hex_list(self.imgproxy_salt), strict=True)),
-            encryption_key=b"".join(_decode_hex_list(self.imgproxy_source_url_encryption_key)),
-            signature_size=self.imgproxy_signature_size,
-            base_url=self.imgproxy_base_url or "",
-            presets=tuple(self.imgproxy_presets),
-            auto_webp=self.imgproxy_auto_webp,
-            auto_avif=self.imgproxy_auto_avif,
-            auto_jxl=self.imgproxy_auto_jxl,
-            quality=self.imgproxy_quality,
-            max_animation_frames=self.imgproxy_max_animation_frames,
-            only_presets=self.imgproxy_only_presets,
-            enforce_webp=self.imgproxy_enforce_webp,
-            ttl_seconds=self.imgproxy_ttl,
-            path_prefix=f"{prefix}/" if prefix else "",
-            watermark_address=self._watermark_address(),
-            watermark_opacity=self.imgproxy_watermark_opacity,
-        )
-
-    @cached_property
-    def thumbor(self) -> ThumborConfig:
-        from gateway.dialects.thumbor import Config as ThumborConfig
-
-        key = self.thumbor_security_key
-        return ThumborConfig(key=key.get_secret_value().encode() if key else None, auto_webp=self.thumbor_auto_webp)
-
-    def _protective_preset(self) -> DefaultPreset | None:
-        """Returns imgproxy's preset `default` if it has protections, which then apply to every source.
-
-        Raises WrongConfiguration if the protections can't be applied.
+        These don't say what is protected or private. To serve pictures, use `served_sources` in gateway/url_settings/.
         """
-        from gateway.dialects.protections import protections_of_preset
-
-        config = self.imgproxy
-        preset = DefaultPreset(config.presets, config.base_url, config.watermark_address, config.watermark_opacity)
-        try:
-            return preset if protections_of_preset(preset) else None
-        except (InvalidParameter, InvalidProcessing) as error:
-            raise WrongConfiguration(
-                "IMGPROXY_PRESETS", f"the preset `default` protects all pictures, but can't be applied: {error.detail}"
-            ) from None
-
-    def _build_sources(self) -> list[Source]:
         return build_sources(self.sources, self._account_of)
+
+    @property
+    def imgproxy_keys_and_salts(self) -> tuple[tuple[bytes, bytes], ...]:
+        return tuple(zip(_decode_hex_list(self.imgproxy_key), _decode_hex_list(self.imgproxy_salt), strict=True))
+
+    @property
+    def imgproxy_encryption_key(self) -> bytes:
+        return b"".join(_decode_hex_list(self.imgproxy_source_url_encryption_key))
 
     def _account_of(self, owner: str) -> str:
         """Returns the account that a source's `owner` names. `Settings` overrides this to look up demo users."""
         return owner
 
-    def _watermark_address(self) -> str:
-        """Returns the URL of imgproxy's watermark, or "" if there is none. A path wins over a URL, as in imgproxy."""
+    @property
+    def imgproxy_watermark_address(self) -> str:
+        """The URL of imgproxy's watermark, or "" if there is none. A path wins over a URL, as in imgproxy."""
         if self.imgproxy_watermark_path:
             path = Path(self.imgproxy_watermark_path).expanduser()
             return f"file://{quote(os.path.abspath(path))}"  # noqa: PTH100 - `resolve` follows links
         return quote(self.imgproxy_watermark_url or "", safe="/:?@[]!$&'()*+,;=%")
 
-    # The next two checks are no validators. `Settings` calls them, because only that class knows the gateway's address,
-    # and whether the settings are still incomplete (see `as_draft`).
-
-    def _check_protections(self) -> None:
-        check_protections([resolve_symlinks(source) for source in self._build_sources()])
-
     def _check_hosts(self, gateway_url: str) -> None:
+        """This is no validator, because only `Settings` knows the gateway's address, and whether it is a draft."""
         uses = [
             HostUse(self.imgproxy_host, "imgproxy's URLs", "IMGPROXY_HOST"),
             HostUse(self.thumbor_host, "thumbor's URLs", "THUMBOR_HOST"),

@@ -12,6 +12,7 @@ from common.domain.steps import STEPS
 from common.domain.steps.arguments import ALIASES
 from common.domain.steps.output import OUTPUT
 from common.domain.steps.plugin import PluginStep, step_class
+from common.domain.steps.unsigned import FREE_STEPS, FURTHER_STEPS
 from common.errors import InvalidProcessing, WrongConfiguration
 
 GROUP = "image_processor.steps"
@@ -96,8 +97,6 @@ def _unpickle(canonical: str) -> PluginStep:
 
 
 def _add(step: type[PluginStep]) -> None:
-    from gateway.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS  # here: a fork server needs no dialects
-
     # A plugin keeps a name that the service took only after 1.0. That step of the service is then unavailable.
     added_later = {*STEPS, *OUTPUT} - _NEVER_FREE
     is_own_first = step.name in added_later and not issubclass(STEPS.get(step.name, object), PluginStep)

@@ -4,7 +4,7 @@ A new adapter is added here.
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, cast
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, cast
 from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.shared_bucket import GuardedBlobStore
 from common.config.settings import Settings
+from common.domain.sources.source import Source
 from common.ports import Ports
 from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
@@ -53,7 +54,12 @@ REDIS_SECONDS = 1.0
 
 @asynccontextmanager
 async def open_ports(
-    settings: Settings, issuer: DevIssuer | None = None, *, shares_keys: bool = False, for_worker: bool = False
+    settings: Settings,
+    issuer: DevIssuer | None = None,
+    *,
+    sources: Collection[Source] = (),
+    shares_keys: bool = False,
+    for_worker: bool = False,
 ) -> AsyncIterator[Ports]:
     """Opens all ports, and closes them at the end.
 
@@ -62,19 +68,24 @@ async def open_ports(
     `issuer`: the standalone mode's token issuer, if it is open already. `shares_keys`: the issuer's keys are stored in
     the database, and read from there if the issuer is unavailable. That is for gateways: `doctor` must notice the
     outage.
+    `sources`: the sources as the gateway serves them. Only those get an origin and a budget. Workers need none.
     `for_worker`: leaves out what only requests need, which is the issuer, the rate limit and imports.
     """
     async with AsyncExitStack() as stack:
         if settings.is_standalone:
-            yield _one_process(settings, issuer or open_dev_issuer(settings), stack)
+            yield _one_process(settings, sources, issuer or open_dev_issuer(settings), stack)
         elif settings.mode == "server":
-            yield _one_process(settings, None, stack, shares_keys)
+            yield _one_process(settings, sources, None, stack, shares_keys)
         else:
-            yield _distributed(settings, stack, shares_keys, for_worker)
+            yield _distributed(settings, sources, stack, shares_keys, for_worker)
 
 
 def _one_process(
-    settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False
+    settings: Settings,
+    sources: Collection[Source],
+    issuer: DevIssuer | None,
+    stack: AsyncExitStack,
+    shares_keys: bool = False,
 ) -> Ports:
     from common.adapters.copied_folder import is_copy
     from common.adapters.disk_reserve import ReservingBlobStore
@@ -130,13 +141,15 @@ def _one_process(
         limiter=_limiter_in_memory(*settings.rate) if settings.rate else None,
         web=WebClientOnUse(settings, stack),
         downloader=open_downloader(settings, stack) if settings.import_hosts else None,
-        sources=ConfiguredSources(settings.named_sources.values()),
-        origins=open_origins(settings, stack),
-        budgets=open_budgets(settings, _limiter_in_memory),
+        sources=ConfiguredSources(sources),
+        origins=open_origins(settings, sources, stack),
+        budgets=open_budgets(sources, _limiter_in_memory),
     )
 
 
-def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, for_worker: bool) -> Ports:
+def _distributed(
+    settings: Settings, sources: Collection[Source], stack: AsyncExitStack, shares_keys: bool, for_worker: bool
+) -> Ports:
     from common.adapters.redis import RedisClient, RedisSelectionStore, RedisStatusCache, RedisStatusNotifier
     from common.adapters.redis.cluster_mode import warn_of_cluster_mode
     from common.adapters.redis.render_queue import RedisCallQueue
@@ -193,9 +206,9 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
         web=WebClientOnUse(settings, stack),
         downloader=open_downloader(settings, stack) if settings.import_hosts and not for_worker else None,
         limiter=_limiter_in_redis(redis, *settings.rate) if settings.rate and not for_worker else None,
-        sources=ConfiguredSources(settings.named_sources.values()),
-        origins=open_origins(settings, stack),
-        budgets=open_budgets(settings, partial(_limiter_in_redis, redis)),
+        sources=ConfiguredSources(sources),
+        origins=open_origins(settings, sources, stack),
+        budgets=open_budgets(sources, partial(_limiter_in_redis, redis)),
     )
 
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AsyncExitStack
-from functools import partial
 
 from common.config.origin_access import own_folders, own_prefixes, private_folders, store_of
 from common.config.settings import Settings
 from common.domain.sources.cloudinary import budget_name
+from common.domain.sources.source import Source
 from common.ports.origin import Origin
 from common.ports.work_limits import RateLimiter
 
@@ -14,7 +14,7 @@ from common.ports.work_limits import RateLimiter
 class _OpenedOnUse[T](Mapping[str, T]):
     """Opens each value when it is first read.
 
-    So a worker, which reads none, imports nothing for them.
+    So a command that reads none imports nothing for them.
     """
 
     def __init__(self, names: Iterable[str], open_one: Callable[[str], T]) -> None:
@@ -33,22 +33,23 @@ class _OpenedOnUse[T](Mapping[str, T]):
         return len(self._values)
 
 
-def open_budgets(settings: Settings, limiter: Callable[[int, int], RateLimiter]) -> Mapping[str, RateLimiter]:
-    per_minute = {name: source.new_per_minute for name, source in settings.sources.items() if source.public}
-    for name, source in settings.named_sources.items():
+def open_budgets(sources: Iterable[Source], limiter: Callable[[int, int], RateLimiter]) -> Mapping[str, RateLimiter]:
+    per_minute = {}
+    for source in sources:
+        if source.public:
+            per_minute[source.name] = source.new_per_minute
         for preset in source.cloud.presets.values() if source.cloud else ():
-            per_minute[budget_name(name, preset)] = preset.uploads_per_minute
+            per_minute[budget_name(source.name, preset)] = preset.uploads_per_minute
     return _OpenedOnUse(per_minute, lambda name: limiter(per_minute[name], 60))
 
 
-def open_origins(settings: Settings, stack: AsyncExitStack) -> Mapping[str, Origin]:
-    return _OpenedOnUse(
-        (name for name, source in settings.sources.items() if source.origin), partial(_origin, settings, stack)
-    )
+def open_origins(settings: Settings, sources: Iterable[Source], stack: AsyncExitStack) -> Mapping[str, Origin]:
+    with_origin = {source.name: source for source in sources if source.origin}
+    return _OpenedOnUse(with_origin, lambda name: _origin(settings, with_origin[name], stack))
 
 
-def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
-    source = settings.sources[name]
+def _origin(settings: Settings, served: Source, stack: AsyncExitStack) -> Origin:
+    source = settings.sources[served.name]
     limit = settings.import_seconds
     ca_file = settings.tls_ca_file
     origin: FolderOrigin | S3Origin | WebOrigin
@@ -88,7 +89,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
             settings.import_hosts,
             ca_file,
             missing=source.missing,
-            is_private_path=settings.named_sources[name].is_private_path,
+            is_private_path=served.is_private_path,
         )
     stack.push_async_callback(origin.close)
     return origin

@@ -14,8 +14,8 @@ from fractions import Fraction
 from common.domain.steps import Crop, Fit, Margin, Pad, Redact, Resize, Rotate, Step, Text
 from common.domain.steps.arguments import MAX_SIDE, whole_pixels
 from common.domain.steps.plugin import PluginStep
+from common.domain.steps.unsigned import SIZING
 from common.formats import Size
-from gateway.dialects.unsigned_steps import SIZING
 
 ExactSize = tuple[Fraction, Fraction]
 """A size before it is rounded to pixels."""

@@ -12,6 +12,7 @@ from dataclasses import replace
 from fractions import Fraction
 
 from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Step
+from common.domain.steps.unsigned import SIZING
 from common.formats import Size
 from gateway.dialects.scaled_steps import (
     as_exact,
@@ -27,7 +28,6 @@ from gateway.dialects.size_limits import (
     max_free_scale,
     scale_to_listed_width,
 )
-from gateway.dialects.unsigned_steps import SIZING
 
 
 def enlarge_after_trim(steps: Steps, untrimmed: Size, widths: Widths, free_pixels: int) -> list[Step] | None:

@@ -13,6 +13,7 @@ from itertools import takewhile
 from common.domain.processings.processing import Processing
 from common.domain.steps import Crop, Resize, Step
 from common.domain.steps.arguments import whole_pixels
+from common.domain.steps.unsigned import SIZING
 from common.formats import Size
 from gateway.dialects import Original
 from gateway.dialects.scaled_steps import (
@@ -33,7 +34,6 @@ from gateway.dialects.size_limits import (
     max_free_scale,
     scale_to_listed_width,
 )
-from gateway.dialects.unsigned_steps import SIZING
 
 
 def bound_before_trim(steps: Steps, original: Original, widths: Widths, free_pixels: int) -> list[Step]:

@@ -8,14 +8,14 @@ visible picture, and raise SignatureNeeded where that isn't possible.
 from collections.abc import Sequence
 from itertools import dropwhile
 
-from common.domain.processings.visible_text import leaves_stamps_alone, with_visible_text
-from common.domain.processings.visible_watermark import with_visible_mark
 from common.domain.steps import Margin, Overlay, Pad, Step, Text, Watermark
 from common.domain.steps.overlay import UNDER
 from common.errors import SignatureNeeded
 from common.formats import Size
 from gateway.dialects import Original
 from gateway.dialects.protections import Protections
+from gateway.dialects.visible_text import leaves_stamps_alone, with_visible_text
+from gateway.dialects.visible_watermark import with_visible_mark
 
 # A gradient may be nine tenths opaque, which leaves the picture recognisable.
 _MAX_GRADIENT_ALPHA = 230

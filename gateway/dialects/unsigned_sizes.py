@@ -17,6 +17,7 @@ from itertools import takewhile
 from common.domain.processings.processing import Processing
 from common.domain.steps import Redact, Resize, Step, Trim
 from common.domain.steps.plugin import PluginStep
+from common.domain.steps.unsigned import SIZING
 from common.errors import SignatureNeeded
 from common.formats import Size
 from gateway.dialects import Original
@@ -36,7 +37,7 @@ from gateway.dialects.size_limits import (
 )
 from gateway.dialects.sizes_after_trim import enlarge_after_trim, resize_vector_after_trim, shrink_after_trim
 from gateway.dialects.sizes_before_trim import bound_before_trim
-from gateway.dialects.unsigned_steps import SIZING, signed_only
+from gateway.dialects.unsigned_steps import signed_only
 
 
 def bounded(

@@ -11,23 +11,13 @@ from functools import lru_cache
 
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import Processing
-from common.domain.steps import STEPS, Crop, Margin, Overlay, Pad, Redact, Resize, Watermark
+from common.domain.steps import STEPS, Overlay, Redact
 from common.domain.steps.plugin import PluginStep
+from common.domain.steps.unsigned import FREE_STEPS, SIZING
 from common.errors import HOW_TO_SIGN, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 from gateway.dialects import CACHED_OPTIONS, Original, UrlOptions
 
-SIZING = Resize, Crop, Pad, Margin
-# These steps need no signature. The last row has options that lead to such steps, or to none.
-FREE_STEPS = frozenset(
-    {"rotate", "flip", "mirror", "corners", "sharpen"}
-    | {"brightness", "contrast", "saturation", "grayscale", "recolor", "overlay"}
-    | {"pad", "max-w", "max-h", "auto-rotate", "quality"}
-)
-# A source's `unsigned` can allow these steps. It can't allow a watermark, whose address could lie in a private source.
-FURTHER_STEPS = tuple(
-    sorted({"max-bytes", *(name for name, step in STEPS.items() if step not in (*SIZING, Watermark))} - FREE_STEPS)
-)
 # The step that an option of a dialect leads to.
 _STEP_OF = {"colorize": "overlay", "gradient": "overlay"}
 # A step may come once, or as often as imgix's parameters lead to it.

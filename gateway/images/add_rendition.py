@@ -11,9 +11,7 @@ from uuid import UUID
 from common.domain.ids import uuid7
 from common.domain.images.focus_followers import as_follower, steps_for
 from common.domain.images.image import Image, Original, Priority, Upload
-from common.domain.images.naming import Naming, NamingRule, move_name
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
-from common.domain.images.room import RoomRequest, make_room, pictures_to_free
 from common.domain.jobs.job import Job, JobState, new_job
 from common.domain.processings.cost import MarkSizes, check_cost, result_bytes
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
@@ -34,6 +32,8 @@ from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.resume_remakes import has_waiting_remake, resume_remakes
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
 from gateway.images.copy_files import keep_original
+from gateway.images.rendition_naming import Naming, NamingRule, move_name
+from gateway.images.rendition_room import RoomRequest, make_room, pictures_to_free
 
 if TYPE_CHECKING:
     from common.adapters.sql.images.pictures.renditions import GiveName
@@ -195,7 +195,7 @@ async def add_named_rendition(
 ) -> Rendition:
     """Does what `add_rendition` does, after making a source's copy durable.
 
-    `rule` and `check` are explained in common/domain/images/naming.py. This also raises what they do.
+    `rule` and `check` are explained in gateway/images/rendition_naming.py. This also raises what they do.
     """
     if upload.is_trashed:
         raise ImageTrashed

@@ -10,13 +10,13 @@ from typing import NamedTuple
 from common.domain.images.focus_followers import text_for
 from common.domain.images.hiding_content import has_to_follow
 from common.domain.images.image import Image, Priority, Upload
-from common.domain.images.naming import put_name
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import Processing
 from common.domain.visibility.hiding import hiding_steps
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy, add_named_rendition, publish_content
 from gateway.images.check_watermarks import check_marks
+from gateway.images.rendition_naming import put_name
 
 
 class Put(NamedTuple):

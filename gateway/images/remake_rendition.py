@@ -11,10 +11,8 @@ from uuid import UUID
 from common.domain.images.focus_followers import focus_steps
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.image_edit import ImageEdit, remove_name
-from common.domain.images.naming import remake_content, remake_name
 from common.domain.images.remake import request_remake, request_repair
 from common.domain.images.rendition import AskedBy, Rendition
-from common.domain.images.reservation import reserve
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Watermark
 from common.errors import Archived, FileLost, ImageNotFound, InvalidProcessing, NoSuchRendition, RemakePending
@@ -34,6 +32,8 @@ from gateway.images.add_rendition import (
 )
 from gateway.images.check_watermarks import check_marks, keep_marks
 from gateway.images.copy_files import is_stored, keep_original
+from gateway.images.remake_reservation import reserve
+from gateway.images.rendition_naming import remake_content, remake_name
 
 
 async def remake_rendition(

@@ -11,11 +11,11 @@ from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import NO_PROCESSING
 from common.domain.steps import Hidden
-from common.domain.steps.descriptions import described_steps
 from common.errors import InvalidParameter
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json
 from gateway.images.get_image import image_id_of
+from gateway.playground.step_descriptions import described_steps
 from gateway.playground.translate_url import needs_signature, read_query
 from gateway.problems import DOCUMENTED
 from gateway.requester import HttpRequester
@@ -145,10 +145,10 @@ async def _read_url(
     settings = gateway.settings
     if image_id is None and processing is None:
         client = HttpRequester(request, settings.proxy_networks)
-        translation = await gateway.urls.read(client, caller, settings.url_parser, settings.base_url, url)
+        translation = await gateway.urls.read(client, caller, gateway.url_parser, settings.base_url, url)
     elif url.startswith("?") and image_id is not None and processing is None:
         image = await gateway.image(caller, image_id_of(image_id))
-        translation = read_query(settings.url_parser, image, url.removeprefix("?"))
+        translation = read_query(gateway.url_parser, image, url.removeprefix("?"))
     else:
         raise InvalidParameter("url", "names the image and the processing itself; leave `image` and `processing` out")
 
@@ -167,12 +167,12 @@ async def _write_url(caller: Principal, gateway: Gateway, image_id: str, process
     image = await gateway.whole_image(caller, image_id_of(image_id))
     link_processing = linked(processing, settings)
 
-    url = await gateway.urls.write(caller, settings.url_parser, image, link_processing)
+    url = await gateway.urls.write(caller, gateway.url_parser, image, link_processing)
     if url is None:
         return _RequestResult(link_processing)
 
     path, _, query = url.partition("?")
-    must_sign = needs_signature(settings.url_parser, path, query)
+    must_sign = needs_signature(gateway.url_parser, path, query)
     return _RequestResult(link_processing, source_url=settings.base_url + url, needs_signature=must_sign)
 
 

@@ -22,7 +22,6 @@ from common.domain.jobs.turn_cost import FETCHED_BYTES_PER_SECOND
 from common.domain.processings.cost import render_seconds
 from common.domain.processings.processing import Processing
 from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
-from common.domain.sources.editions import edition_of
 from common.domain.sources.variant import Variant, VariantId
 from common.domain.visibility.viewers import Viewed
 from common.errors import InvalidProcessing, RenderFailed, Unavailable
@@ -40,6 +39,7 @@ from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.new_files import NewFile
 from gateway.paid_ports import paid_ports
+from gateway.sources.editions import edition_of
 from gateway.sources.eviction import SourceStorage
 from gateway.sources.file_facts import FileFacts
 from gateway.sources.pace_lookups import note_lookup, wait_to_look_up

@@ -99,14 +99,14 @@ async def take_url_down(caller: Caller, gateway: InGateway, request: Request) ->
     body = await json_body(request, UrlTakedownRequest, MAX_BODY_BYTES)
     settings = gateway.settings
     finder = FileFinder(gateway.ports, gateway.sources, gateway.files)
-    file = await finder.find(HttpRequester(request), caller, settings.url_parser, settings.base_url, body.url.strip())
+    file = await finder.find(HttpRequester(request), caller, gateway.url_parser, settings.base_url, body.url.strip())
     async with gateway.limits.changes.slot(caller.payer):
         return await _take_down(gateway, caller, file, body.reason)
 
 
 async def _take_down(gateway: Gateway, caller: Principal, file: HiddenFile, reason: str | None) -> Response:
     settings = gateway.settings
-    sources = [each for each in settings.named_sources.values() if caller.may_see(each.owner)]
+    sources = [each for each in gateway.url_parser.sources.values() if caller.may_see(each.owner)]
     done = await take_down(gateway.ports, caller, file, reason, sources, settings.signing_keys)
     resource = TakedownResource(
         hidden_file=HiddenFileResource.of(done.hidden_file),

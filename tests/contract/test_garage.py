@@ -17,6 +17,7 @@ from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from common.wiring import open_blobs
 from common.wiring.sources import open_origins
+from gateway.url_settings import served_sources
 from tests.support.api.gateway import PICTURE
 from tests.support.servers.garage import ACCESS_KEY, DOMAIN, SECRET_KEY, running_garage
 
@@ -112,7 +113,10 @@ async def test_sources_and_imports_have_the_bucket_in_the_host_name(virtual, mon
     async with open_blobs(virtual.model_copy(update={"s3_prefix": "old/"})) as blobs:
         await blobs.put(Bucket.RAW, "a.jpg", PICTURE, "image/jpeg")
 
-    async with AsyncExitStack() as stack, open_origins(virtual, stack)["shop"].open("old/raw-images/a.jpg") as file:
+    async with (
+        AsyncExitStack() as stack,
+        open_origins(virtual, served_sources(virtual).values(), stack)["shop"].open("old/raw-images/a.jpg") as file,
+    ):
         assert b"".join([chunk async for chunk in file.chunks]) == PICTURE
     async with open_source(virtual, f"s3://{virtual.s3_bucket_name}", [], ListOptions()) as source:
         assert [(await source.fetch(entry, tmp_path / "a")).read_bytes() async for entry in source.entries()] == [

@@ -7,6 +7,7 @@ import pytest
 from common.config.setting_warnings import warn_once
 from common.config.settings import Settings, load
 from common.errors import WrongConfiguration
+from gateway.url_settings import check_url_settings, served_sources
 
 ROOT = Path(__file__).parents[2]
 
@@ -31,12 +32,12 @@ def warned(monkeypatch):
 
 
 def source(**fields):
-    return load(sources={"shop": fields}).named_sources["shop"]
+    return served_sources(load(sources={"shop": fields}))["shop"]
 
 
 def refusal(**values):
     with pytest.raises(WrongConfiguration) as error:
-        load(**values)
+        check_url_settings(load(**values))
     assert "hunter2" not in str(error.value)
     assert "\n" not in str(error.value)
     return str(error.value)

@@ -23,6 +23,7 @@ from cli.moving.check_urls.shapes import BLANK, Shapes
 from cli.moving.check_urls.verdicts import Judge, Verdict
 from common.config.settings import Settings
 from gateway.dialects.url_parser import UrlParser
+from gateway.url_settings import build_url_parser
 
 # A log may have any number of different findings. To bound the memory, each of the report's lists counts only this
 # many separately, and the rest as "(others)".
@@ -72,9 +73,9 @@ class FindingCounts:
 class _CachingJudge:
     """Judges all URLs of the same shape only once. A shape is a URL without its irrelevant parts; see `shapes.py`."""
 
-    def __init__(self, settings: Settings) -> None:
-        self._shapes = Shapes(settings.url_parser)
-        self._judge = Judge(settings)
+    def __init__(self, settings: Settings, parser: UrlParser) -> None:
+        self._shapes = Shapes(parser)
+        self._judge = Judge(settings, parser)
         self._cached_verdict = lru_cache(_CACHED_VERDICTS)(self._judge.verdict)
 
     def verdict(self, url: SplitUrl, request: LogEntry) -> Verdict:
@@ -108,10 +109,11 @@ class UrlReport:
     origins: FindingCounts = field(default_factory=FindingCounts)
     routes: FindingCounts = field(default_factory=FindingCounts)
 
-    def read(self, requests: Iterable[LogEntry | None], settings: Settings, dialect: str | None) -> None:
+    def read(
+        self, requests: Iterable[LogEntry | None], settings: Settings, parser: UrlParser, dialect: str | None
+    ) -> None:
         """Judges and counts the requests of one file."""
-        parser = settings.url_parser
-        judge = _CachingJudge(settings)
+        judge = _CachingJudge(settings, parser)
         for request in requests:
             url = recognised(request, parser, dialect) if request else None
             if request is None or url is None:
@@ -121,7 +123,7 @@ class UrlReport:
             else:
                 self._count(url, request, judge.verdict(url, request))
 
-    def lines(self, settings: Settings) -> Iterator[str]:
+    def lines(self, settings: Settings, parser: UrlParser) -> Iterator[str]:
         """Yields the lines of the report."""
         total = self.urls_by_dialect.total()
         served = self.served_by_dialect.total()
@@ -135,10 +137,10 @@ class UrlReport:
         yield from self.obstacles.lines("In the way, most frequent first:", total)
         yield from self.ignored.lines("Ignored or only approximated, so the picture may look different:", total)
         yield from self.routes.lines("To reach this service, they need a host or another prefix:", total)
-        if not settings.url_parser.sources:
+        if not parser.sources:
             yield from self.origins.lines("The addresses begin with these, so your sources must cover them:", total)
 
-        notes = list(self._notes(settings))
+        notes = list(self._notes(settings, parser))
         if notes:
             yield ""
             yield from notes
@@ -157,15 +159,15 @@ class UrlReport:
         self.origins.add(verdict.origins)
         self.routes.add(verdict.routes)
 
-    def _notes(self, settings: Settings) -> Iterator[str]:
+    def _notes(self, settings: Settings, parser: UrlParser) -> Iterator[str]:
         if self.lines_without_url:
             yield f"Not counted: {counted(self.lines_without_url, 'line')} without a picture URL."
         if self.failed_urls:
             yield f"Not counted: {counted(self.failed_urls, 'picture URL')} that got an error in the log."
         if self.urls_by_dialect["imgproxy"] and not settings.keep_copyright:
             yield _KEEP_COPYRIGHT
-        if self.urls_by_dialect.total() and not settings.url_parser.sources:
-            yield from self._notes_without_sources(settings.url_parser)
+        if self.urls_by_dialect.total() and not parser.sources:
+            yield from self._notes_without_sources(parser)
 
     def _notes_without_sources(self, parser: UrlParser) -> Iterator[str]:
         yield "Origins weren't judged, because SOURCES isn't set."
@@ -186,14 +188,15 @@ class UrlReport:
 def run_check_urls(settings: Settings, files: Sequence[Path], dialect: str | None) -> bool:
     """Prints the report. Returns False if a file was damaged, or if there were no picture URLs.
 
-    Raises WrongUsage if a file can't be opened or is in UTF-16.
+    Raises WrongUsage if a file can't be opened or is in UTF-16, and WrongConfiguration.
     """
+    parser = build_url_parser(settings)
     report = UrlReport()
     are_all_intact = True
     for path in files:
         with _open_log(path) as file:
             try:
-                report.read(requests_in(file), settings, dialect)
+                report.read(requests_in(file), settings, parser, dialect)
             except UnicodeError:
                 raise _not_utf8(path) from None
             except (OSError, EOFError, zlib.error) as error:
@@ -201,7 +204,7 @@ def run_check_urls(settings: Settings, files: Sequence[Path], dialect: str | Non
                 typer.echo(printable(warning), err=True)
                 are_all_intact = False
 
-    for line in report.lines(settings):
+    for line in report.lines(settings, parser):
         typer.echo(line)
     return are_all_intact and report.urls_by_dialect.total() > 0
 

@@ -7,6 +7,7 @@ from cli.moving.check_urls.trials import address_root
 from common.domain.images.label_checks import folded
 from common.domain.sources.ignored_files import can_be_shown, is_ignored_path
 from common.domain.sources.source import SourcePath
+from common.domain.steps.unsigned import FURTHER_STEPS
 from common.errors import (
     ImageProcessorError,
     InvalidPath,
@@ -15,7 +16,7 @@ from common.errors import (
     SignatureNeeded,
     UnsupportedOptions,
 )
-from gateway.dialects.unsigned_steps import FURTHER_STEPS, step_of
+from gateway.dialects.unsigned_steps import step_of
 
 IGNORED_FILE = "a hidden file, as one whose name begins with a dot, or one in a recycle bin, snapshot or photo library"
 PRIVATE_SOURCE = "no signature, and the source isn't public: set its `public`"

@@ -42,7 +42,7 @@ from common.errors import (
 from common.formats import Format
 from gateway.dialects import Original
 from gateway.dialects.unsigned_steps import step_of
-from gateway.dialects.url_parser import CLOUDINARY, ParsedRequest
+from gateway.dialects.url_parser import CLOUDINARY, ParsedRequest, UrlParser
 from gateway.http.head_limits import MAX_ADDRESS_BYTES
 from gateway.images.add_rendition import expected_bytes
 from gateway.state import rendition_policy
@@ -108,8 +108,8 @@ class Judge:
     that a signature is right if the key for it isn't set.
     """
 
-    def __init__(self, settings: Settings) -> None:
-        self._parser = settings.url_parser
+    def __init__(self, settings: Settings, parser: UrlParser) -> None:
+        self._parser = parser
         self._policy = rendition_policy(settings)
         self._has_sources = bool(self._parser.sources)
 

@@ -9,6 +9,7 @@ on `settings.mode`:
 """
 
 import json
+from collections.abc import Mapping
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
@@ -40,10 +41,12 @@ from cli.server.doctor.examine_source import examine_source
 from cli.server.doctor.examine_uploads import examine_upload_link
 from cli.server.doctor.finding import TIME_LIMIT_SECONDS, Examination, Finding, Grade
 from common.config.settings import Settings, load
+from common.domain.sources.source import Source
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.runtime.plugins import plugin_names
 from common.wiring import open_ports
+from gateway.url_settings import served_sources
 
 COLOURS = {Grade.OK: typer.colors.GREEN, Grade.WARNING: typer.colors.YELLOW, Grade.FAILED: typer.colors.RED}
 
@@ -68,10 +71,14 @@ def running_data_folder() -> Path | None:
 
 
 async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
-    """Examines the installation, and prints the findings. Returns False if an examination has failed."""
+    """Examines the installation, and prints the findings. Returns False if an examination has failed.
+
+    Raises WrongConfiguration if a gateway would refuse the sources or the settings of the dialects.
+    """
+    sources = served_sources(settings)
     examinations = _mode_examinations(settings) | await _machine_examinations(settings)
-    async with open_ports(settings) as ports:
-        examinations |= _storage_examinations(settings, ports)
+    async with open_ports(settings, sources=sources.values()) as ports:
+        examinations |= _storage_examinations(settings, sources, ports)
         findings = await examine(
             ports,
             TIME_LIMIT_SECONDS,
@@ -127,11 +134,11 @@ async def _machine_examinations(settings: Settings) -> dict[str, Examination]:
     return examinations
 
 
-def _storage_examinations(settings: Settings, ports: Ports) -> dict[str, Examination]:
+def _storage_examinations(settings: Settings, sources: Mapping[str, Source], ports: Ports) -> dict[str, Examination]:
     """Returns the examinations that use the sources, the object store or the database."""
     examinations: dict[str, Examination] = {}
     for name, origin in ports.origins.items():
-        examinations[f"source {name}"] = partial(examine_source, settings, name, origin, ports.paths)
+        examinations[f"source {name}"] = partial(examine_source, settings, sources[name], origin, ports.paths)
     if ports.blobs.upload_origin(Bucket.RAW):
         web_origins = sorted({*settings.cors_origins, settings.own_origin})
         # The upload address may be reachable only by clients. Let the request time out first, which gives a warning,

@@ -7,22 +7,22 @@ from cli.server.doctor.examine_machine import has_only_gateway, has_only_worker,
 from cli.server.doctor.examine_origin import examine_origin
 from cli.server.doctor.finding import TIME_LIMIT_SECONDS, Finding, Grade
 from common.config.settings import Settings
+from common.domain.sources.source import Source
 from common.ports.origin import Origin
 
 if TYPE_CHECKING:
     from common.adapters.sql.sources.paths import PathStore
 
 
-async def examine_source(settings: Settings, name: str, origin: Origin, paths: PathStore) -> Finding:
+async def examine_source(settings: Settings, source: Source, origin: Origin, paths: PathStore) -> Finding:
     """Checks that a source's origin and extras are available where they are needed.
 
     Only gateways read a source's folder, and only workers use its extras.
     """
-    source = settings.named_sources[name]
     # This ends before the common time limit, so that it can give its own advice.
     finding = await examine_origin(source, origin, paths, TIME_LIMIT_SECONDS - 1)
     if finding.level is Grade.FAILED:
-        folder = settings.sources[name].folder
+        folder = settings.sources[source.name].folder
         is_harmless = folder and await has_only_worker(settings)
         if not is_harmless:
             return finding

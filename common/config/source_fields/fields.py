@@ -21,15 +21,14 @@ from common.domain.images.label_checks import LONGEST_KEY, folded
 from common.domain.sources.file_types import FILE_TYPES, RUN_BY_BROWSERS
 from common.domain.sources.ignored_files import can_be_shown
 from common.domain.sources.source import decoded_path
-from common.errors import ImageNotFound, InvalidParameter
+from common.domain.steps.unsigned import FREE_STEPS, FURTHER_STEPS
+from common.errors import ImageNotFound
 from common.formats import EXTENSIONS
 from common.runtime.plugins import plugin_steps
 
 _MAX_OWNER_LENGTH = 255
 # Matches `gs://photos/`, but no address with a login (`//user@host`), a query or a fragment.
 _ALIAS = re.compile(r"(?![^/]*//[^/]*@)[^?#]{0,1000}")
-# `defaults` can't have a preset or a signature (`s`), which belong to a single URL.
-_PER_URL_PARAMETERS = {"preset", "s"}
 _BUCKET_FIELDS = ("endpoint", "access_key", "secret_key", "region", "addressing_style")
 
 
@@ -43,7 +42,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
         dot_folders: The folders that are shown although their names begin with a dot.
         fallback: The path of the picture that is shown in place of a missing one.
         unsigned: The further steps that a URL may use without a signature.
-        defaults: A query that applies to every URL, as in `auto=format&q=70`.
+        defaults: A query that applies to every URL, as in `auto=format&q=70`. gateway/url_settings/ checks it.
         aliases: Other beginnings of addresses that stand for the origin.
         missing: The origin's responses, besides 404 and 410, which mean that a file is gone.
     """
@@ -187,8 +186,6 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     @classmethod
     def _expand_unsigned_steps(cls, value: tuple[str, ...]) -> tuple[str, ...]:
         """Checks the names of the steps that URLs may use without a signature, and expands `all`."""
-        from gateway.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS
-
         names = tuple(name.lower().replace("_", "-") for name in value)
         # FURTHER_STEPS need a signature unless they are named here. FREE_STEPS never do, so naming them is harmless.
         signed_steps = (*FURTHER_STEPS, *(step.name for step in plugin_steps()))
@@ -204,13 +201,8 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
 
     @field_validator("defaults")
     @classmethod
-    def _check_defaults(cls, value: str) -> str:
-        query = value.removeprefix("?")
-        try:
-            _check_default_query(query)
-        except InvalidParameter as error:
-            raise ValueError(error.detail) from None
-        return query
+    def _normalize_defaults(cls, value: str) -> str:
+        return value.removeprefix("?")
 
     @field_validator("aliases")
     @classmethod
@@ -335,24 +327,6 @@ def _check_file_extension(extension: str) -> None:
     raise ValueError(
         f"takes a list of these extensions{quote_unless_secret(extension, ', unlike ')}: {', '.join(FILE_TYPES)}"
     )
-
-
-def _check_default_query(query: str) -> None:
-    """Raises ValueError or InvalidParameter unless the query can apply to every URL of a source."""
-    from gateway.dialects import imgix
-    from gateway.dialects.imgix.query import Query, with_plain_separators
-    from gateway.dialects.imgix.times import time_in
-
-    is_well_formed = all("=" in pair for pair in query.split("&") if pair)
-    if not is_well_formed or Query(query).unread.keys() & _PER_URL_PARAMETERS:
-        raise ValueError("must be a query without preset and s, as in auto=format&q=70")
-    # The operator means a text, which may be a protection, and a time would draw nothing.
-    if any(map(time_in, with_plain_separators(query).split("&"))):
-        raise ValueError("can't have a time in t, which draws nothing; write txt in place of t")
-    # A URL could override `orient`. The picture would then turn beneath an area that the defaults hide, and show it.
-    has_orient = imgix.parse(query, {}).as_stored
-    if has_orient:
-        raise ValueError("can't have orient, which depends on the file; put it in the URLs, or use rot")
 
 
 def _normalize_alias(alias: str) -> str:

@@ -110,7 +110,7 @@ async def list_sources(caller: CallerOrReader, gateway: InGateway, request: Requ
             video=each.video,
             raw=each.raw,
         )
-        for name, each in sorted(gateway.settings.named_sources.items())
+        for name, each in sorted(gateway.url_parser.sources.items())
         if each.owner == caller.subject
     ]
     return json_response(SourceList(items=items), NOT_CACHED)
@@ -137,7 +137,7 @@ It is fetched and made on the first request, and kept."""
     path = request.scope["raw_path"].decode(errors="replace")
     query = request.scope["query_string"].decode(errors="replace")
     parse = _parse_cached if len(path) + len(query) <= MAX_CACHED_URL_LENGTH else _parse
-    parsed, path_tag = parse(gateway.settings.url_parser, path, query)
+    parsed, path_tag = parse(gateway.url_parser, path, query)
     if parsed.has_old_key:  # Operators watch this count to learn when a rotated signing key can be removed.
         OLD_KEY_LINKS.inc()
 

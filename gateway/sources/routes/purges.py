@@ -75,7 +75,7 @@ Your work stays."""
     settings = gateway.settings
     if body.url and not body.key:
         try:
-            targets = targets_of_file(caller, file_at(settings.url_parser, body.url, settings.base_url))
+            targets = targets_of_file(caller, file_at(gateway.url_parser, body.url, settings.base_url))
         except ImageNotFound:
             # The message must not reveal whether somebody else has such a source.
             raise ImageNotFound(NO_SOURCE.format("URL")) from None

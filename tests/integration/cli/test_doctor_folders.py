@@ -13,6 +13,7 @@ from cli.server.doctor.examine_link_keys import examine_link_keys
 from cli.server.doctor.examine_source import examine_source
 from common.adapters.origins.folder import FolderOrigin
 from common.config.settings import Settings
+from gateway.url_settings import served_sources
 from tests.support.rows.data_folders import LINK_KEY, DataFolder
 from tests.support.rows.memory_stores import MemoryStores
 from tests.support.running.commands import run_command
@@ -92,7 +93,9 @@ async def test_only_a_worker_does_without_a_folder(tmp_path, monkeypatch, ports,
     settings = Settings(_env_file=None, sources={"shop": {"origin": str(tmp_path / "missing")}})
     origin = FolderOrigin(tmp_path / "missing", 5, [])
     try:
-        assert (await examine_source(settings, "shop", origin, MemoryStores().ports["paths"])).level == level
+        assert (
+            await examine_source(settings, served_sources(settings)["shop"], origin, MemoryStores().ports["paths"])
+        ).level == level
     finally:
         await origin.close()
 
@@ -132,7 +135,7 @@ async def test_source_needs_its_extra_on_workers(tmp_path, monkeypatch, option, 
     settings = Settings(_env_file=None, sources={"shop": {"origin": str(tmp_path / folder), option: True}})
     origin = FolderOrigin(tmp_path / folder, 5, [])
     try:
-        found = await examine_source(settings, "shop", origin, MemoryStores().ports["paths"])
+        found = await examine_source(settings, served_sources(settings)["shop"], origin, MemoryStores().ports["paths"])
     finally:
         await origin.close()
     assert found.level == level

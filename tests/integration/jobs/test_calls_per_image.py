@@ -37,6 +37,7 @@ from common.domain.jobs.report import Tally
 from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports
 from gateway.app import create_app
+from gateway.url_settings import served_sources
 from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.support.servers import wire
@@ -187,7 +188,11 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
     policy = ProcessPolicy(
         lease=timedelta(seconds=30), retry=RetryPolicy(max_attempts=1, max_outages=0), stale_after=timedelta(hours=1)
     )
-    async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
+    async with (
+        open_ports(settings, sources=served_sources(settings).values()) as of_gateway,
+        open_ports(settings) as of_worker,
+        RenderPool(settings) as renderer,
+    ):
         await of_gateway.quotas.preload_quotas()  # a running gateway keeps these fresh in the background
         assert not await of_gateway.blobs.is_shared()  # and this too
         claims = new_claimer(RENDERS_AT_ONCE)

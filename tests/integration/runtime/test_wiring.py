@@ -10,6 +10,7 @@ import pytest
 from common.config.settings import load
 from common.errors import RateLimited
 from common.wiring import open_ports
+from gateway.url_settings import served_sources
 from tests.support.servers.databases import sqlite_database
 
 PROGRAM = """
@@ -21,7 +22,7 @@ async def main():
     settings = load(mode="embedded", data_dir=sys.argv[1], storage_type="local", storage_path=sys.argv[1] + "/blobs",
                     sources={"a": {"origin": "s3://bucket", "public": True}, "b": "http://localhost:1", \
 "c": "/nowhere"})
-    async with wiring.open_ports(settings, wiring.open_dev_issuer(settings)) as ports:
+    async with wiring.open_ports(settings, wiring.open_dev_issuer(settings), sources=settings.declared_sources()) as ports:
         await ports.blobs.check()
 
 asyncio.run(main())
@@ -50,9 +51,8 @@ async def test_rates_are_limited_where_that_is_set(rate: str, is_limited: bool) 
 async def test_each_public_source_has_a_budget_also_without_a_rate_limit(mode, tmp_path, request):
     more = {"redis_url": request.getfixturevalue("redis_url")} if mode == "distributed" else {}
     sources = {"open": {"public": True, "new_per_minute": 2}, "closed": tmp_path / "missing"}
-    async with open_ports(
-        load(mode=mode, data_dir=tmp_path / "data", rate_limit="off", sources=sources, **more)
-    ) as ports:
+    settings = load(mode=mode, data_dir=tmp_path / "data", rate_limit="off", sources=sources, **more)
+    async with open_ports(settings, sources=served_sources(settings).values()) as ports:
         caller = f"source {uuid4()}"
         refusals = []
         for _ in range(6):  # also enough if a new window begins meanwhile

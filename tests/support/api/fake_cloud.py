@@ -140,7 +140,9 @@ async def cloud(settings=None, beside=None, ports=None, **fields):
         "upload_presets": ["visitors"],
     }
     async with running(sources={"shop": own | fields, **(beside or {})}, **(settings or {})) as world:
-        world.ports = replace(world.ports, budgets=open_budgets(world.settings, WindowRateLimiter), **(ports or {}))
+        world.ports = replace(
+            world.ports, budgets=open_budgets(world.ports.sources.all(), WindowRateLimiter), **(ports or {})
+        )
         world.app.state.gateway = type(world.app.state.gateway)(world.settings, world.ports)
         requests = RequestRenderer(world.ports, _Renderer(), RenderSlots(1), MarkFiles(), Tally())
         shop = Shop(world)

@@ -30,6 +30,7 @@ from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
 from gateway.state import Gateway
+from gateway.url_settings import served_sources
 from tests.support.api.webhooks import NO_WEB, NO_WEBHOOKS
 from tests.support.files.pictures import photo_jpeg
 from tests.support.rows.memory_stores import MemoryStores
@@ -102,7 +103,7 @@ class World:
             selections=self.handover,
             tokens=self.tokens,
             web=NO_WEB,
-            sources=ConfiguredSources(self.settings.named_sources.values()),
+            sources=ConfiguredSources(served_sources(self.settings).values()),
         )
         self.app = _app(self.settings, self.ports)
         self.http: httpx.AsyncClient

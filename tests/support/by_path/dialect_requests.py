@@ -3,6 +3,7 @@
 from common.config.settings import load
 from common.formats import Format
 from gateway.dialects import Original
+from gateway.url_settings import build_url_parser
 
 SMALL = Original(Format.PNG, (120, 90))
 FORMS = {
@@ -17,7 +18,7 @@ def request(dialect, options, **fields):
     cloud = {"cloudinary_url": "cloudinary://key:secret@demo", "owner": "alice"}
     source = {"public": True} | (cloud if dialect == "cloudinary" else {"origin": "http://localhost/p/"})
     path, _, query = FORMS[dialect].format(options).partition("?")
-    return load(sources={"p": source | fields}).url_parser.parse(path, query)
+    return build_url_parser(load(sources={"p": source | fields})).parse(path, query)
 
 
 def steps(dialect, options, **fields):

@@ -11,6 +11,7 @@ import pytest
 from common.adapters.origins.folder import PIECE_BYTES
 from common.config.settings import load
 from common.wiring.sources import open_origins
+from gateway.url_settings import served_sources
 from tests.support.by_path.origins import FakeOrigin, WebSite
 from tests.support.released.record import object_store
 from tests.support.servers.sockets import Server
@@ -21,7 +22,8 @@ LARGE = bytes(range(251)) * (2 * PIECE_BYTES // 251 + 9)
 @asynccontextmanager
 async def origin_at(source, beside=None, **settings):
     async with AsyncExitStack() as stack:
-        yield open_origins(load(sources={"shop": source, **(beside or {})}, **settings), stack)["shop"]
+        loaded = load(sources={"shop": source, **(beside or {})}, **settings)
+        yield open_origins(loaded, served_sources(loaded).values(), stack)["shop"]
 
 
 def write(path, content):

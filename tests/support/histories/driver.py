@@ -18,7 +18,6 @@ from common.domain.images.key_state import holding
 from common.domain.images.list_filter import ListFilter
 from common.domain.images.remake import end_remake, request_remake, request_repair, swap_result
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition, Result
-from common.domain.images.reservation import reserve
 from common.domain.jobs.completion import Completion
 from common.domain.jobs.job import Lane, new_job
 from common.domain.jobs.job_selection import JobSelection
@@ -26,6 +25,7 @@ from common.domain.sources.fetch import Finding
 from common.domain.sources.variant import VariantId, VariantUse
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions
+from gateway.images.remake_reservation import reserve
 from tests.support.histories import shown
 from tests.support.histories.steps import NAMES, OWNERS, TAGS
 from tests.support.rows.image_stores import FAILURE, HOUR, age_keys

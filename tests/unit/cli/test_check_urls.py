@@ -11,6 +11,7 @@ from cli.moving.check_urls import command
 from cli.moving.check_urls.access_log import LONGEST_LINE, LogEntry, requests_in
 from cli.moving.check_urls.recognise import recognised
 from common.config.settings import Settings
+from gateway.url_settings import build_url_parser
 from tests.support.running.commands import run_command
 
 # The vectors of the three services. Their keys are in KEYS.
@@ -105,7 +106,7 @@ def test_encodings_and_gzip(encoding):
     ],
 )
 def test_dialect_is_recognised(target, dialect):
-    url = recognised(read(target.encode())[0], Settings(_env_file=None).url_parser, None)
+    url = recognised(read(target.encode())[0], build_url_parser(Settings(_env_file=None)), None)
 
     assert (url and url.dialect) == dialect
 

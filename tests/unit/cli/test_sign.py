@@ -13,6 +13,7 @@ from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.settings import load
 from common.errors import WrongConfiguration
 from gateway.links.check_link import verify_link
+from gateway.url_settings import build_url_parser
 from image_processor_client.sources import SourceUrls
 
 ID = "01936c2e-0000-7000-8000-000000000000"
@@ -35,7 +36,7 @@ def sign(*arguments):
 def read(url, prefix=""):
     """As a service reads it whose source the command doesn't know."""
     path, _, query = httpx.URL(url).raw_path.decode().partition("?")
-    return load(sources={"photos": {"owner": "user"}}).url_parser.parse(prefix + path, query)
+    return build_url_parser(load(sources={"photos": {"owner": "user"}})).parse(prefix + path, query)
 
 
 @pytest.mark.parametrize("origin", ["", "http://localhost:4000"])

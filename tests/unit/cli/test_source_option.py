@@ -10,6 +10,7 @@ from cli.one_process.settings import standalone_settings
 from cli.one_process.source_options import with_sample_source, with_trial_sources
 from cli.server.standalone import start_message
 from common.errors import WrongConfiguration
+from gateway.url_settings import served_sources
 from tests.support.settings import (
     ROOT,
     empty_folder,  # noqa: F401 - a fixture
@@ -27,7 +28,7 @@ def test_sources_of_the_command_line_are_public_and_join_the_configured_ones():
 
     settings = given("cats=./My Photos", "My Photos/", "a=b", "s3://old")
 
-    assert {name: (source.origin, source.public) for name, source in settings.named_sources.items()} == {
+    assert {name: (source.origin, source.public) for name, source in served_sources(settings).items()} == {
         "shop": ("https://example.com/", False),
         "cats": (f"{Path.cwd()}/My Photos/", True),
         "My-Photos": (f"{Path.cwd()}/My Photos/", True),
@@ -77,7 +78,7 @@ def test_the_quickstart_shows_the_sample_photo_unless_the_settings_have_its_sour
     assert message.strip().splitlines()[1].endswith(" http://localhost:4000/s/photos/sample.jpg?w=400")
 
     Path("config.yaml").write_text("sources:\n  photos: https://example.com/\n")
-    assert with_sample_source(given(), ROOT / "samples").named_sources["photos"].origin == "https://example.com/"
+    assert served_sources(with_sample_source(given(), ROOT / "samples"))["photos"].origin == "https://example.com/"
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from cli.moving.check_urls.shapes import Shapes
 from cli.moving.check_urls.verdicts import Judge
 from common.config.settings import Settings
 from common.domain.base64url import to_base64url
+from gateway.url_settings import build_url_parser
 
 SOURCES = {
     "open": {"origin": "https://a.example/", "public": True, "aliases": [""]},
@@ -38,7 +39,7 @@ def entry(form, file, host="a.example", number=1):
 
 def report_of(entries, settings):
     report = UrlReport()
-    report.read(entries, settings, None)
+    report.read(entries, settings, build_url_parser(settings), None)
     return report
 
 

@@ -5,8 +5,9 @@ from urllib.parse import urlsplit
 import pytest
 
 from common.config.settings import Settings
+from common.domain.steps.unsigned import FURTHER_STEPS
 from common.errors import SignatureNeeded
-from gateway.dialects.unsigned_steps import FURTHER_STEPS
+from gateway.url_settings import build_url_parser
 from image_processor_client import SourceUrls
 from image_processor_client.django.unsigned import needing_signature
 
@@ -14,7 +15,7 @@ from image_processor_client.django.unsigned import needing_signature
 def request(parameters):
     sources = {"photos": {"owner": "user", "public": True, "unsigned": FURTHER_STEPS}}
     url = urlsplit(SourceUrls("http://localhost/s/photos").url("a.jpg", **parameters))
-    return Settings(_env_file=None, sources=sources).url_parser.parse(url.path, url.query)
+    return build_url_parser(Settings(_env_file=None, sources=sources)).parse(url.path, url.query)
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from common.domain.delivery.link import signature_of
 from common.domain.sources.source import decoded_path
 from common.formats import Format
 from gateway.dialects import Original
+from gateway.url_settings import build_url_parser
 from image_processor_client import SourceUrls
 
 ADDRESS = "http://localhost:3000/s/photos"
@@ -41,7 +42,7 @@ def test_the_signature_covers_what_is_sent(path, parameters):
     ],
 )
 def test_the_service_reads_colours_and_lossless_in_a_srcset(parameters, steps):
-    parser = Settings(_env_file=None, link_keys=KEY, sources={"photos": {"owner": "user"}}).url_parser
+    parser = build_url_parser(Settings(_env_file=None, link_keys=KEY, sources={"photos": {"owner": "user"}}))
 
     url = urlsplit(SourceUrls(ADDRESS, KEY).srcset("a.png", [400], **parameters).removesuffix(" 400w"))
 

@@ -298,7 +298,7 @@ async def test_named_transformation_may_have_a_folders_copy_as_its_watermark(tmp
         shop.world.ports.origins["art"] = FakeOrigin({"logo.png": BLUE})
         await shop.shown("/s/art/logo.png")
         (logo,) = await shop.images()
-        shop.world.settings.url_parser.presets["marked"] = parse(f"watermark:{logo['id']}:center:1")
+        shop.world.app.state.gateway.url_parser.presets["marked"] = parse(f"watermark:{logo['id']}:center:1")
 
         result = await shop.upload(transformation="t_marked")
 

@@ -6,6 +6,7 @@ import pytest
 
 from common.config.settings import load
 from common.errors import WrongConfiguration
+from gateway.url_settings import served_sources
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
 
 
@@ -34,7 +35,7 @@ def test_the_work_grows_with_the_number_of_sources():
             f"c{number}": {"owner": "alice", "cloudinary_url": f"cloudinary://key:a-secret-that-is-long@c{number}"}
             for number in range(count)
         }
-        return calls_of(lambda: load(sources=sources).named_sources)
+        return calls_of(lambda: served_sources(load(sources=sources)))
 
     start(1)
 

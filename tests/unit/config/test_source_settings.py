@@ -15,6 +15,7 @@ from common.errors import WrongConfiguration
 from common.formats import Format
 from gateway.dialects import Original
 from gateway.dialects.imgproxy import parse
+from gateway.url_settings import build_url_parser, served_sources
 from tests.support.settings import (
     empty_folder,  # noqa: F401 - a fixture
     refusal,
@@ -39,7 +40,7 @@ def test_sources_come_from_every_place(file, text, monkeypatch):
     if file == "secret":
         monkeypatch.setenv("SOURCES_FILE", file)
 
-    shop, old = load().named_sources.values()
+    shop, old = served_sources(load()).values()
 
     assert (shop.origin, old.origin) == (WEB, "s3://old/")
     assert (shop.public, shop.owner, shop.key_prefix, shop.max_age_seconds) == (False, "source:shop", "shop/", 3600)
@@ -176,7 +177,7 @@ def test_any_text_in_a_field_is_a_value_or_one_line_of_error():
 def test_secrets_of_a_source_do_not_show_when_printed():
     settings = load(sources={"shop": {"origin": "https://me:hunter2%2F@example.com", "imgix_token": "hunter2"}})
 
-    assert "hunter2" not in repr(settings) + repr(settings.named_sources)
+    assert "hunter2" not in repr(settings) + repr(served_sources(settings))
     assert settings.sources["shop"].login == ("me", "hunter2/")
 
 
@@ -185,8 +186,10 @@ def test_only_the_standalone_mode_takes_a_users_name_as_owner(owner, user, tmp_p
     token = DevIssuer("http://localhost", "realm", "client", tmp_path / "key").issue(user)["access_token"]
     sources = {"shop": {"owner": owner}}
 
-    assert load(mode="embedded", sources=sources).named_sources["shop"].owner == jwt.get_unverified_claims(token)["sub"]
-    assert load(sources=sources).named_sources["shop"].owner == owner
+    assert (
+        served_sources(load(mode="embedded", sources=sources))["shop"].owner == jwt.get_unverified_claims(token)["sub"]
+    )
+    assert served_sources(load(sources=sources))["shop"].owner == owner
 
 
 @pytest.mark.parametrize(
@@ -228,8 +231,8 @@ def test_the_variables_of_imgproxy_and_thumbor_are_read_as_they_write_them(warne
     )
     Path("config.yaml").write_text("imgproxy_ttl: 60\nimgproxy_workers: 2\n")
 
-    imgproxy = load().imgproxy
-    thumbor = load().thumbor
+    imgproxy = build_url_parser(load()).imgproxy
+    thumbor = build_url_parser(load()).thumbor
 
     assert (imgproxy.keys, imgproxy.signature_size) == (((b"key", b"salt"), (b"\x0a", b"\x0b")), 8)
     assert (imgproxy.presets, imgproxy.base_url) == (("thumb=rs:fill:20:20/q:50", "sharp=sh:0.7"), "s3://old/")
@@ -252,7 +255,9 @@ def test_imgproxys_max_animation_frames_applies_before_presets_and_options(
     monkeypatch.setenv("IMGPROXY_MAX_ANIMATION_FRAMES", "300")
     monkeypatch.setenv("IMGPROXY_PRESETS", presets)
 
-    made = parse(f"{options}/plain/a.gif", load().imgproxy).processing(Original(Format.GIF, (30, 20), frames=5))
+    made = parse(f"{options}/plain/a.gif", build_url_parser(load()).imgproxy).processing(
+        Original(Format.GIF, (30, 20), frames=5)
+    )
 
     assert (made.output_frames(Format.GIF, 5), warned) == (frames, [])
 

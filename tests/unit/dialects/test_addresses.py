@@ -7,6 +7,7 @@ from common.config.settings import load
 from common.domain.sources.source import Source
 from common.domain.sources.source_addresses import locate
 from common.errors import ImageNotFound, InvalidLink
+from gateway.url_settings import build_url_parser
 
 ORIGINS = {
     "web": "https://example.com/media/",
@@ -84,7 +85,7 @@ def parser():
         "bucket": {"origin": ORIGINS["bucket"], "public": True, "aliases": ["", "gs://photos/", "abs://photos"]},
         "paid": {"origin": "s3://pictures/old/paid/"},
     }
-    return load(sources=sources).url_parser
+    return build_url_parser(load(sources=sources))
 
 
 @pytest.mark.parametrize(

@@ -27,6 +27,7 @@ from gateway.dialects import Original
 from gateway.dialects.cloudinary import delivery_path
 from gateway.dialects.cloudinary.url import signature_segment
 from gateway.dialects.file_at_url import file_at
+from gateway.url_settings import build_url_parser
 from tests.support.api.previews import ask
 from tests.support.by_path.sources import NEW, OLD, made, shop, shown
 from tests.support.imaging.rendering import LIMITS
@@ -50,9 +51,11 @@ def parser(presets_only=False, **fields):
         "bobs": {"owner": "bob", "origin": "https://example.com/bobs/", "public": True},
     }
     presets = {"large": "resize:3000|blur:2|format:webp"}
-    return Settings(
-        _env_file=None, sources=sources, presets=presets, presets_only=presets_only, cloudinary_host="res.test"
-    ).url_parser
+    return build_url_parser(
+        Settings(
+            _env_file=None, sources=sources, presets=presets, presets_only=presets_only, cloudinary_host="res.test"
+        )
+    )
 
 
 def read(path, **fields):

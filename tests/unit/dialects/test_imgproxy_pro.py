@@ -16,6 +16,7 @@ from common.formats import Format
 from gateway.dialects import Original, imgproxy
 from gateway.dialects.file_at_url import file_at
 from gateway.dialects.ignored_names import ignored_names
+from gateway.url_settings import build_url_parser
 from tests.support.by_path.sources import DAMAGED, NEW, made, shop, shown
 
 WEB = "http://127.0.0.1:9"
@@ -42,9 +43,9 @@ def request(options, *, is_signed=True, unsigned=(), presets=(), other=None):
         "p": {"origin": f"{WEB}/p/", "public": True, "unsigned": unsigned},
         "o": {"origin": f"{WEB}/o/", **(other or {})},
     }
-    parser = load(
-        sources=sources, imgproxy_presets=[*presets], imgproxy_watermark_url=f"{WEB}/p/logo.png", **KEYS
-    ).url_parser
+    parser = build_url_parser(
+        load(sources=sources, imgproxy_presets=[*presets], imgproxy_watermark_url=f"{WEB}/p/logo.png", **KEYS)
+    )
     path = f"/{options}/plain/{WEB}/p/a.jpg"
     return parser.parse(signed(path) if is_signed else f"/imgproxy/unsafe{path}", "")
 
@@ -125,7 +126,7 @@ def test_offsets_move_a_centred_text(place, end):
     ("kind", "expected"), [(Format.PDF, "3 None"), (Format.MP4, "None 2.3"), (Format.PNG, "None None")]
 )
 def test_info_describes_the_named_page_or_frame(kind, expected):
-    parser = load(sources={"p": {"origin": WEB, "public": True, "defaults": "face-blur=50"}}).url_parser
+    parser = build_url_parser(load(sources={"p": {"origin": WEB, "public": True, "defaults": "face-blur=50"}}))
     parsed = parser.parse(f"/imgproxy/info/_/pg:2/vts:2.34/plain/{WEB}/a", "")
     found = parsed.processing(Original(kind, (90, 90)))
 
@@ -233,7 +234,7 @@ async def test_an_encrypted_address_needs_a_signature_and_is_never_shown():
 
         assert [each.status_code for each in (responses[0], *responses[2:])] == [200, 403, 422]
         assert "curiosity" not in str([(each.text, each.headers) for each in responses])
-        parser = world.app.state.gateway.settings.url_parser
+        parser = world.app.state.gateway.url_parser
         assert file_at(parser, signed(path), "http://gateway").path == "curiosity.jpg"
         for forged in (
             f"/imgproxy/unsafe{path}",

@@ -14,6 +14,7 @@ from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from gateway.dialects import Original
 from gateway.dialects.url_parser import CLOUDINARY
+from gateway.url_settings import build_url_parser
 from worker.imaging.rendering import render
 from worker.pool.files import Files
 
@@ -58,7 +59,7 @@ ADDRESS = "http://localhost/a.png"
 )
 def test_every_dialect_gives_steps_that_a_worker_takes(url, size, is_signed):
     path, _, query = url.partition("?")
-    request = replace(load(sources=SOURCES).url_parser.parse(path, query), is_signed=is_signed)
+    request = replace(build_url_parser(load(sources=SOURCES)).parse(path, query), is_signed=is_signed)
 
     assert check_size(parse(request.processing(PAGE).canonical), PAGE.kind, PAGE.size, 1, Limits()) == size
 

@@ -7,10 +7,10 @@ import pytest
 
 from common.config.source_fields import read_source
 from common.domain.processings.processing import parse
+from common.domain.steps.unsigned import FURTHER_STEPS
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
 from gateway.dialects import Original
-from gateway.dialects.unsigned_steps import FURTHER_STEPS
 from tests.support.by_path.source_urls import md5, parsed, signed, source
 
 PICTURE = Original(Format.PNG, (300, 200))

@@ -11,6 +11,7 @@ from common.config.settings import load
 from common.errors import ImageNotFound, InvalidLink, InvalidProcessing, WrongConfiguration
 from common.formats import Format
 from gateway.dialects.file_at_url import file_at
+from gateway.url_settings import build_url_parser
 from tests.support.by_path.unsigned_urls import KEYS, signed
 from tests.support.by_path.watermark_urls import LOGO, PHOTO
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
@@ -30,9 +31,9 @@ def parser(defaults="", beside=None, **settings):
     sources = (beside or {}) | {"p": {"origin": WEB, "defaults": defaults, "unsigned": ["all"]}}
     sources["c"] = {"cloudinary_url": f"cloudinary://1:{'s' * 20}@demo"}
     sources = {name: {"public": True, "owner": "o"} | each for name, each in sources.items()}
-    return load(
-        sources=sources, presets=PRESETS, imgproxy_presets=["cover=pg:0/w:100", "small=w:100"], **settings
-    ).url_parser
+    return build_url_parser(
+        load(sources=sources, presets=PRESETS, imgproxy_presets=["cover=pg:0/w:100", "small=w:100"], **settings)
+    )
 
 
 def steps(defaults, url, original=PHOTO, *, is_signed=False):
@@ -199,7 +200,7 @@ def test_description_gets_the_blur_but_no_text():
 
 def test_default_preset_of_imgproxy_protects_each_source_and_hides_none():
     sources = {"all": {"origin": "http://localhost/", "public": True}, "p": {"origin": WEB, "public": True}}
-    urls = load(sources=sources, imgproxy_presets=["default=pix:8"]).url_parser
+    urls = build_url_parser(load(sources=sources, imgproxy_presets=["default=pix:8"]))
 
     assert all(source.is_protected for source in urls.sources.values())
     assert urls.parse("/s/all/p/a.jpg", "").processing(PHOTO).steps[0].canonical == "pixelate:8"
@@ -207,7 +208,7 @@ def test_default_preset_of_imgproxy_protects_each_source_and_hides_none():
 
 def test_start_is_refused_if_the_default_presets_watermark_cannot_be_drawn():
     with pytest.raises(WrongConfiguration, match="IMGPROXY_WATERMARK_PATH"):
-        _ = load(sources={"p": {"origin": WEB, "public": True}}, imgproxy_presets=["default=wm:1"]).url_parser
+        _ = build_url_parser(load(sources={"p": {"origin": WEB, "public": True}}, imgproxy_presets=["default=wm:1"]))
 
 
 def test_signed_url_may_remove_protections():

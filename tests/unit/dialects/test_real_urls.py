@@ -110,7 +110,7 @@ async def refusals(dialect, settings):
         if dialect == "cloudinary":
             await upload_public_ids(world)
         worker = asyncio.create_task(work(world))
-        judge = Judge(world.settings)
+        judge = Judge(world.settings, world.app.state.gateway.url_parser)
         for url, request in zip(
             urls, requests_in(io.BufferedReader(io.BytesIO("\n".join(urls).encode()))), strict=True
         ):
@@ -118,7 +118,7 @@ async def refusals(dialect, settings):
             assert response.status_code < 500, url
             if response.status_code != 200:
                 by_gateway[url] = response.json()["detail"]
-            known = recognised(request, world.settings.url_parser, None)
+            known = recognised(request, world.app.state.gateway.url_parser, None)
             assert known, url
             if obstacles := judge.verdict(known, request).obstacles:
                 by_command[url] = obstacles

@@ -14,6 +14,7 @@ from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 from gateway.dialects import Original
+from gateway.url_settings import build_url_parser
 
 PHOTO = Original(Format.JPEG, (1000, 500))
 FOCUSED = replace(PHOTO, focus=(Decimal(0), Decimal("0.5")))
@@ -24,7 +25,7 @@ CLOUD = {"cloudinary_url": "cloudinary://key:a-secret-that-is-long-enough@demo"}
 def request(url, *, is_signed=False, beside=None, **fields):
     sources = {"p": {"origin": f"{WEB}/p/"}, "c": CLOUD}
     sources = {name: {"public": True, "owner": "o"} | each | fields for name, each in sources.items()} | (beside or {})
-    parser = load(sources=sources, presets={"thumb": "resize:100"}).url_parser
+    parser = build_url_parser(load(sources=sources, presets={"thumb": "resize:100"}))
     url += f"&s={signature_of(parser.link_keys[0], url)}" if is_signed else ""
     return parser.parse(*url.partition("?")[::2])
 

@@ -10,9 +10,9 @@ from common.domain.images.image_edit import ImageEdit, give_name, remove_name
 from common.domain.images.key_state import Trashed
 from common.domain.images.remake import request_content, request_remake, swap_result
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.images.reservation import reserve
 from common.domain.processings.processing import parse
 from common.errors import ImageTrashed, RemakePending
+from gateway.images.remake_reservation import reserve
 from tests.support.rows.builders import job, rendition_of, with_rendition
 from tests.support.rows.image_stores import RESULT
 from tests.support.worlds.world import RENDITIONS

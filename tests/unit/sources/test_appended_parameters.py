@@ -8,9 +8,10 @@ from urllib.parse import quote
 import pytest
 
 from common.config.settings import load
-from common.config.source_fields import read_source
-from common.errors import InvalidLink
+from common.errors import InvalidLink, WrongConfiguration
 from gateway.dialects.imgix import times
+from gateway.url_settings import build_url_parser
+from gateway.url_settings.defaults import check_defaults
 from tests.support.by_path.sources import CAT, NEW, made, shop, shown, signed, status
 
 ROOT = Path(__file__).parents[3]
@@ -26,7 +27,7 @@ TIMES = [
 def parsed(url, **fields):
     source = {"origin": "http://localhost/", "public": True} | fields
     path, _, query = url.partition("?")
-    return load(sources={"shop": source}).url_parser.parse(path, query)
+    return build_url_parser(load(sources={"shop": source})).parse(path, query)
 
 
 @pytest.mark.parametrize(
@@ -103,8 +104,8 @@ async def test_a_time_leaves_the_text_of_the_defaults():
 
 
 def test_defaults_do_not_lose_a_text_that_looks_like_a_time():
-    with pytest.raises(ValueError, match=r"^defaults: .*write txt"):
-        read_source({"defaults": "t=2025-01-05"})
+    with pytest.raises(WrongConfiguration, match=r"^SOURCES: shop: defaults: .*write txt"):
+        check_defaults("shop", "t=2025-01-05")
 
 
 @pytest.mark.parametrize("path", [CAT, "/thumbor/unsafe/9x9/http://localhost/a.jpg"])

@@ -128,7 +128,7 @@ async def test_a_copy_of_an_earlier_origin_is_never_shown(content, expected):
     async with shop() as world:
         await shown(world)
         await label(world)
-        sources = world.settings.named_sources
+        sources = world.app.state.gateway.url_parser.sources
         world.origin.files, world.origin.failing = {"cat.jpg": content} if content else {}, content == "fails"
 
         with patch.dict(sources, shop=replace(sources["shop"], origin="/moved/")):

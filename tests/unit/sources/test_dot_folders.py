@@ -30,7 +30,8 @@ def urls_of(stem):
 def obstacles_of(world, url):
     path, _, query = url.partition("?")
     request = LogEntry("", path, query)
-    return Judge(world.settings).verdict(recognised(request, world.settings.url_parser, None), request).obstacles
+    parser = world.app.state.gateway.url_parser
+    return Judge(world.settings, parser).verdict(recognised(request, parser, None), request).obstacles
 
 
 @pytest.mark.parametrize(

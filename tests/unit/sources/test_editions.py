@@ -8,9 +8,9 @@ import pytest
 
 from common.domain.processings.processing import parse
 from common.domain.processings.render_options import RenderOptions
-from common.domain.sources.editions import EDITIONS
 from common.domain.sources.optimizations import Optimizations
 from common.formats import Format
+from gateway.sources.editions import EDITIONS
 from gateway.sources.find_variant import VariantRequest
 from tests.support.by_path.variants import another_gateway, watched
 from tests.support.files.pictures import photo_jpeg

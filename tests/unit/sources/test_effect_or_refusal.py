@@ -6,11 +6,11 @@ from unittest.mock import patch
 import pytest
 from PIL import Image, ImageOps
 
-from common.config.source_fields import read_source
 from common.domain.steps import Mirror, Rotate
-from common.errors import RateLimited
+from common.errors import RateLimited, WrongConfiguration
 from common.formats import Format
 from gateway.dialects import Original
+from gateway.url_settings.defaults import check_defaults
 from tests.support.by_path import source_urls
 from tests.support.by_path.sources import CAT, shop, shown, signed
 
@@ -85,8 +85,8 @@ async def test_a_name_that_means_to_hide_is_refused_with_the_right_spelling(quer
 
             assert response.status_code == 422, url
             assert f"write {spelling}" in response.json()["detail"]
-    with pytest.raises(ValueError, match=f"write {spelling}"):
-        read_source({"defaults": query})
+    with pytest.raises(WrongConfiguration, match=f"write {spelling}"):
+        check_defaults("shop", query)
 
 
 def upright(picture, orientation):
@@ -122,8 +122,8 @@ def test_sizes_and_the_focus_are_those_of_the_oriented_picture():
 
 
 def test_defaults_cannot_have_orient():
-    with pytest.raises(ValueError, match="can't have orient"):
-        read_source({"defaults": "orient=90"})
+    with pytest.raises(WrongConfiguration, match="can't have orient"):
+        check_defaults("shop", "orient=90")
 
 
 @pytest.mark.parametrize("query", [*FREE, "orient=1"])

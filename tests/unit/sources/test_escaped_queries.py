@@ -3,6 +3,7 @@
 import pytest
 
 from common.config.settings import load
+from gateway.url_settings import build_url_parser
 from tests.support.by_path.sources import CAT, shop, shown, signed
 
 
@@ -44,5 +45,5 @@ async def test_a_url_may_be_escaped_before_or_after_it_is_signed():
 
 @pytest.mark.parametrize("path", ["/s/p/a.jpg", "/thumbor/unsafe/9x9/http://localhost/a.jpg"])
 def test_the_version_counts(path):
-    parser = load(sources={"p": {"origin": "http://localhost/", "public": True}}).url_parser
+    parser = build_url_parser(load(sources={"p": {"origin": "http://localhost/", "public": True}}))
     assert parser.parse(path, "w=9&amp;h=9&amp;v=2").version == "2"

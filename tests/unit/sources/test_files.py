@@ -14,6 +14,7 @@ from common.domain.sources.file_types import FILE_TYPES
 from common.errors import OriginRefused, Unavailable, WrongConfiguration
 from common.observability.timings import Timings
 from gateway.limits import FILES_OF_A_CLIENT, MAX_FILES
+from gateway.url_settings import served_sources
 from tests.support.api.gateway import slug
 from tests.support.by_path.sources import counted, images, shop, shown, signed, status
 from tests.support.files.pdf_files import page, pdf
@@ -93,7 +94,7 @@ async def test_ranges_and_conditions():
 
 async def test_only_a_parameter_of_pictures_asks_for_a_documents_picture():
     async with media(pdf=True, defaults="auto=format&w=100") as world:
-        parse = world.app.state.gateway.settings.url_parser.parse
+        parse = world.app.state.gateway.url_parser.parse
         for query in ("", "t=5", "v=2&utm_source=x&dl", "w="):
             assert parse("/s/shop/a.PDF", query).options.is_file, query
         for query in ("w=400", "page=2", "v=2&FM=png", "width=5", "v=1&amp;w=5"):
@@ -164,7 +165,7 @@ async def test_missing_files_spend_the_budget_but_lock_out_no_known_file():
 async def test_downloads_have_their_own_limit_for_each_source_and_client():
     async with media() as world, AsyncExitStack() as downloads:
         gateway = world.app.state.gateway
-        request = gateway.settings.url_parser.parse(FILM, "")
+        request = gateway.url_parser.parse(FILM, "")
 
         async def opened(address):
             client = SimpleNamespace(address=address, timings=Timings())
@@ -185,7 +186,7 @@ async def test_downloads_have_their_own_limit_for_each_source_and_client():
 
 @pytest.mark.parametrize("files", ["MP4, .pdf", ["*.mp4", "PDF", "pdf"]])
 def test_extensions_may_be_spelt_in_many_ways(files):
-    assert load(sources={"m": {"origin": "/media", "files": files}}).named_sources["m"].files == {"mp4", "pdf"}
+    assert served_sources(load(sources={"m": {"origin": "/media", "files": files}}))["m"].files == {"mp4", "pdf"}
 
 
 @pytest.mark.parametrize(

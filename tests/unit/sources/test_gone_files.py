@@ -122,7 +122,7 @@ async def test_several_deleted_files_are_no_firewall_while_one_is_shown():
 async def test_doctor_names_a_firewall_but_not_a_refused_missing_file():
     async with shop() as world:
         await show_both(world)
-        source = world.settings.named_sources["shop"]
+        source = world.app.state.gateway.url_parser.sources["shop"]
         with refusing(world):
             found = await examine_origin(source, world.origin, world.ports.paths, 5)
         assert (found.level, "firewall" in found.advice) == (Grade.FAILED, True)

@@ -166,7 +166,7 @@ async def test_source_without_origin_shows_only_its_owners_keys():
 async def test_copy_belongs_to_the_origin_that_it_came_from():
     async with shop(max_age=999) as world:
         await shown(world)
-        sources = world.settings.named_sources
+        sources = world.app.state.gateway.url_parser.sources
         world.origin.files["cat.jpg"] = NEW
 
         with patch.dict(sources, shop=replace(sources["shop"], origin=None)):

@@ -4,6 +4,7 @@ import pytest
 
 from common.adapters.origins.folder import FolderOrigin
 from common.config.settings import load
+from gateway.url_settings import served_sources
 from tests.support.api.gateway import ALICE
 from tests.support.by_path.sources import CAT, NEW, OLD, images, shop, shown, signed, status
 from tests.support.settings import empty_folder, refusal  # noqa: F401 - a fixture
@@ -54,7 +55,7 @@ def test_link_to_the_same_folder_stops_the_start(tmp_path):
     ],
 )
 def test_source_that_shows_nothing_more_starts(own, other):
-    assert load(sources={"shop": MARKED | own, "other": MARKED | other}).named_sources["shop"].is_protected
+    assert served_sources(load(sources={"shop": MARKED | own, "other": MARKED | other}))["shop"].is_protected
 
 
 @pytest.mark.parametrize("defaults", ["mark=logo.png", "face-blur=1", AREA, "px=8", "txt=Sample"])

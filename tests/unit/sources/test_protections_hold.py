@@ -27,6 +27,7 @@ from common.domain.visibility.hiding import path_bindings
 from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from common.formats import Format
 from gateway.dialects import Original
+from gateway.url_settings import build_url_parser
 from tests.support.by_path.unsigned_urls import IMGPROXY_PRESETS, KEYS, ORIGIN, PRESETS, VALUES, random_url, signed
 from tests.support.imaging.rendering import render
 from tests.support.settings import empty_folder  # noqa: F401 - a fixture
@@ -144,13 +145,15 @@ class ProtectedSource:
             "shop": {"origin": ORIGIN, **fields},
             "cloud": {"cloudinary_url": f"cloudinary://1:{'s' * 20}@demo", **fields},
         }
-        self.parser = load(
-            sources=sources,
-            presets=PRESETS,
-            imgproxy_presets=presets,
-            imgproxy_watermark_url=f"{ORIGIN}logo.png",
-            **KEYS,
-        ).url_parser
+        self.parser = build_url_parser(
+            load(
+                sources=sources,
+                presets=PRESETS,
+                imgproxy_presets=presets,
+                imgproxy_watermark_url=f"{ORIGIN}logo.png",
+                **KEYS,
+            )
+        )
         for name, colour in INKS.items():
             Image.new("RGBA", (LOGO.width, LOGO.height), f"#{colour}").save(folder / name, "PNG")
 

@@ -5,6 +5,7 @@ import pytest
 from common.config.settings import load
 from common.formats import Format
 from gateway.dialects import Original
+from gateway.url_settings import build_url_parser
 from tests.support.api.gateway import ALICE
 from tests.support.by_path.sources import NEW, OLD, images, made, shop, shown, signed, status
 
@@ -23,7 +24,7 @@ SOURCES = {
 
 @pytest.mark.parametrize("url", URLS)
 def test_requests_for_other_files_are_the_same_without_their_files(url):
-    parser = load(sources=SOURCES).url_parser
+    parser = build_url_parser(load(sources=SOURCES))
     cat, dog, wider = (
         parser.parse(*url.format(file=file, width=width).partition("?")[::2])
         for file, width in (("cat.png", 30), ("dog.png", 30), ("cat.png", 40))

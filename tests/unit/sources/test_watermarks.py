@@ -16,6 +16,7 @@ from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from gateway.dialects import imgix, imgproxy, thumbor
 from gateway.dialects.url_parser import ParsedRequest
+from gateway.url_settings import served_sources
 from tests.support.api.gateway import ALICE
 from tests.support.by_path.sources import CAT, TellingRenderer, images, shop, shown, signed
 from tests.support.by_path.watermark_urls import ADDRESS, CONFIG, LOGO, PHOTO, parser
@@ -224,7 +225,7 @@ def test_another_source_can_neither_skip_nor_weaken_a_default_mark():
         "faint": {"origin": "http://localhost/faint/", "public": True, "defaults": "mark=logo.png&mark-alpha=10"},
         "paid": {"origin": "http://localhost/paid/", "public": True, "defaults": "mark=logo.png"},
     }
-    urls = replace(parser(), sources=SourceSettings(sources=given).named_sources)
+    urls = replace(parser(), sources=served_sources(SourceSettings(sources=given)))
 
     def steps_of(path):
         return short(urls.parse(path, "").processing(PHOTO, (LOGO,)))

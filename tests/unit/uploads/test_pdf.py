@@ -15,7 +15,7 @@ from tests.support.by_path.sources import CAT, images, made, report_cost, shown,
 
 
 def turn_pdf_off(world):
-    object.__setattr__(world.settings.named_sources["shop"], "pdf", False)
+    object.__setattr__(world.app.state.gateway.url_parser.sources["shop"], "pdf", False)
 
 
 @pytest.mark.parametrize("padding", [0, 2_000_000])

@@ -1,4 +1,6 @@
-"""Points a name at a rendition, with all that a request must check and queue beside that. remake.py explains the terms.
+"""Points a name at a rendition, with all that a request must check and queue beside that.
+
+common/domain/images/remake.py explains the terms.
 
 Each function runs in the transaction that stores the rendition. So a request that one of them refuses changes nothing.
 """
