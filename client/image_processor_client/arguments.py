@@ -5,6 +5,10 @@ from datetime import date
 from typing import Any
 from urllib.parse import quote
 
+from image_processor_client.steps import with_focus
+
+IMAGES = "/api/v1/images"
+PROCESSING = "/api/v1/processing"
 # The headers that ask for JSON, at an address that can also respond with something else.
 ACCEPT_JSON = {"Accept": "application/json"}
 
@@ -37,3 +41,19 @@ def address_of(collection: str, noun: str, resource_id: object, *parts: str) -> 
     if isinstance(resource_id, Mapping):
         raise TypeError(f'Pass the id of the {noun}, as in {noun}["id"].')
     return "/".join([collection, *(quote(str(part), safe="") for part in (resource_id, *parts))])
+
+
+def image_path(image_id: str, *parts: str) -> str:
+    """Returns the path of an image, or of a part of it."""
+    return address_of(IMAGES, "image", image_id, *parts)
+
+
+def id_of(image_or_id: str | Mapping[str, Any]) -> str:
+    return str(image_or_id["id"] if isinstance(image_or_id, Mapping) else image_or_id)
+
+
+def with_focus_of(image_or_id: str | Mapping[str, Any], processing: str) -> str:
+    """Adds a whole image's focus to the processing. With a bare id, the focus is unknown, so nothing changes."""
+    if isinstance(image_or_id, Mapping):
+        return with_focus(processing, image_or_id.get("focus"))
+    return processing

@@ -11,9 +11,10 @@ from typing import Any, Concatenate, Self
 import httpx
 
 from image_processor_client.network import AsyncNetwork, BlockingNetwork, run_blocking
-from image_processor_client.operations import MAX_LONG_POLL_SECONDS, Operations
+from image_processor_client.operations import Operations
 from image_processor_client.service import Login, Service
 from image_processor_client.turns import POOL
+from image_processor_client.waiting import MAX_LONG_POLL_SECONDS
 
 # The timeout must outlast a long poll, during which the service sends nothing.
 TIMEOUT_SECONDS = 2 * MAX_LONG_POLL_SECONDS

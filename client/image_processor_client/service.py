@@ -118,6 +118,16 @@ class Service:
             if error.slug != "not-found":
                 raise
 
+    async def post_in_pages(self, path: str, body: dict[str, Any], *, count_field: str) -> int:
+        """Posts a change that the service applies page by page, and returns the sum of the pages' counts."""
+        total = 0
+        while True:
+            page = await self.request_json("POST", path, json=body)
+            total += int(page[count_field])
+            if page["next_cursor"] is None:
+                return total
+            body = body | {"cursor": page["next_cursor"]}
+
     async def items(self, path: str, parameters: dict[str, Any]) -> AsyncGenerator[Any]:
         """Iterates over the items of a list, and fetches its pages as they are needed."""
         while True:

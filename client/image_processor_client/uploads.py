@@ -19,13 +19,12 @@ from typing import Any, BinaryIO, TypedDict, Unpack, cast
 from urllib.parse import quote
 from uuid import uuid4
 
-from image_processor_client.arguments import request_fields
+from image_processor_client.arguments import IMAGES, request_fields
 from image_processor_client.errors import Refused, Unreachable
 from image_processor_client.files import Body, Picture, opened, sha256_of, size_of
 from image_processor_client.resources import DirectUpload, Image, Priority, Ticket
 from image_processor_client.service import Service
 
-IMAGES = "/api/v1/images"
 TICKETS = "/api/v1/tickets"
 UPLOADS = "/api/v1/uploads"
 IDEMPOTENCY_HEADER = "Idempotency-Key"

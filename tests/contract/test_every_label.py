@@ -76,7 +76,7 @@ def test_a_label_is_named_wherever_it_must_be(name):
         "ImageResource in common/resources.py": ImageResource.model_fields,
         "ImageChange in gateway/images/routes/image.py": ImageChange.model_fields,
         "Image in client/image_processor_client/resources.py": resources.Image.__annotations__,
-        "`update` in client/image_processor_client/operations.py": inspect.signature(AsyncClient.update).parameters,
+        "`update` in client/image_processor_client/images.py": inspect.signature(AsyncClient.update).parameters,
         "Image in client/js/index.d.ts": typescript_words("interface Image"),
         "Changes in client/js/index.d.ts": typescript_words("type Changes"),
     }
