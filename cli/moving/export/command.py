@@ -27,6 +27,10 @@ from common.domain.images.label_checks import compared_tag
 from image_processor_client import AsyncClient, Image, ImageProcessorError
 
 NOT_EXPORTED_NOTE = "Sources' copies, the trash and earlier versions are left out."
+SERVICE_TOO_OLD = (
+    "This service is older than 2.1, and doesn't say what its images hide. An import of its export could show "
+    "redacted areas, so nothing was exported. Upgrade the service, and run this again."
+)
 LISTED_PER_MESSAGE = 10_000
 
 
@@ -144,7 +148,7 @@ async def _select_images(client: AsyncClient, catalog: Catalog, selection: Selec
 def _is_uncovered(image: Image, name: str) -> bool:
     """Whether the image hides something that the present picture of this rendition shows."""
     rendition = image["renditions"].get(name)
-    if not rendition or not image.get("hides"):
+    if not rendition or not image["hides"]:
         return False
     return image["hiding_renditions"].get(name) != rendition["processing"]
 
@@ -172,9 +176,14 @@ async def _current_line(client: AsyncClient, line: Line) -> Line | None:
 
 
 def _line_of(image: Image, rendition: str | None) -> Line:
-    """Returns an image's line, without a path yet. Its checksum is empty if the image lacks the rendition."""
+    """Returns an image's line, without a path yet. Its checksum is empty if the image lacks the rendition.
+
+    Raises RequestFailed if the service is too old. The export writes only after it has every image's line.
+    """
+    if "hides" not in image:
+        raise RequestFailed(SERVICE_TOO_OLD)
     # A rendition that waits for hiding steps is recorded with those.
-    hiding_steps = image.get("hiding_renditions", {})
+    hiding_steps = image["hiding_renditions"]
     steps = {name: hiding_steps.get(name, details["processing"]) for name, details in image["renditions"].items()}
     fields: dict[str, object] = {**image, "path": "", "renditions": steps, "rendition": rendition}
     fields["focus_processings"] = {
@@ -182,11 +191,10 @@ def _line_of(image: Image, rendition: str | None) -> Line:
         for name, details in image["renditions"].items()
         if details.get("focus_processing")
     }
-    if "hides" in image:  # A service of an earlier release doesn't say it, so `Line` works it out.
-        first = image["rendition"]
-        fields["hides"] = {name: details["hides"] for name, details in image["renditions"].items()}
-        fields["first_rendition"] = first
-        fields["first_processing"] = hiding_steps.get(first, image["processing"]) if first else ""
+    first = image["rendition"]
+    fields["hides"] = {name: details["hides"] for name, details in image["renditions"].items()}
+    fields["first_rendition"] = first
+    fields["first_processing"] = hiding_steps.get(first, image["processing"]) if first else ""
     line = Line.model_validate(fields)
     if rendition:
         result = image["renditions"][rendition]["result"] if rendition in steps else None

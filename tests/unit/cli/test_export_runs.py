@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 import httpx
 import pytest
 
-from cli.messages import WrongUsage
+from cli.messages import RequestFailed, WrongUsage
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.command import Selection, _export
 from cli.moving.export.destinations import FolderDestination
@@ -41,6 +41,7 @@ class Library:
         self.hidden = []
         self.trash = []
         self.replaced = {}
+        self.hiding = {"hides": [], "hiding_renditions": {}}
 
     def add(self, key, content=b"cat", tag=None):
         for name, each in self.stored.items():
@@ -69,7 +70,9 @@ class Library:
                 )
             )
         file = {"sha256": checksum(known[image_id]["content"]), "content_type": "image/png"}
-        return known[image_id] | file | {"renditions": {"web": {"processing": "", "result": file}}}
+        renditions = {"web": {"processing": "", "result": file, "hides": []}}
+        first = {"rendition": "web", "processing": ""}
+        return known[image_id] | file | first | self.hiding | {"renditions": renditions}
 
     def hide(self, image):
         """Returns the copy, which gets the old id as its key if the image had none."""
@@ -206,6 +209,21 @@ async def test_every_run_names_a_key_whose_path_has_another_file(library, capsys
     for _ in range(2):
         await library.export()
         assert "a: saved as id0000/c.png" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("has_exported", [False, True])
+async def test_a_service_that_does_not_say_what_images_hide_is_refused(library, has_exported):
+    library.add("a.png")
+    if has_exported:
+        await library.export()
+    before = {path: path.read_bytes() for path in library.out.rglob("*") if path.is_file()}
+    library.add("b.png")
+    library.hiding = {}
+
+    with pytest.raises(RequestFailed, match=r"older than 2\.1.*Upgrade the service"):
+        await library.export()
+
+    assert {path: path.read_bytes() for path in library.out.rglob("*") if path.is_file()} == before
 
 
 async def test_an_image_that_moves_during_the_listing_is_exported(library):
