@@ -7,9 +7,7 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from image_processor_client.arguments import PROCESSING, id_of, request_fields, with_focus_of
-from image_processor_client.resources import (
-    Source,
-)
+from image_processor_client.resources import Source
 from image_processor_client.service import Service
 
 

@@ -10,9 +10,7 @@ from types import EllipsisType
 from typing import Any, cast
 
 from image_processor_client.arguments import ACCEPT_JSON, image_path, json_value, request_fields
-from image_processor_client.resources import (
-    Image,
-)
+from image_processor_client.resources import Image
 from image_processor_client.service import Service
 from image_processor_client.waiting import poll_until_completed
 

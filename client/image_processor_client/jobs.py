@@ -3,10 +3,7 @@
 from typing import cast
 
 from image_processor_client.arguments import image_path, request_fields
-from image_processor_client.resources import (
-    Image,
-    Overview,
-)
+from image_processor_client.resources import Image, Overview
 from image_processor_client.service import Service
 
 

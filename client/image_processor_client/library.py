@@ -6,15 +6,7 @@ from datetime import date
 from typing import cast
 
 from image_processor_client.arguments import IMAGES, json_value, request_fields, tag_list
-from image_processor_client.resources import (
-    Archive,
-    Folder,
-    Image,
-    Order,
-    Status,
-    TagCount,
-    Usage,
-)
+from image_processor_client.resources import Archive, Folder, Image, Order, Status, TagCount, Usage
 from image_processor_client.service import Service
 
 

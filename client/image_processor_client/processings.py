@@ -8,9 +8,7 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from typing import Any
 
 from image_processor_client.arguments import PROCESSING, id_of, image_path, request_fields, with_focus_of
-from image_processor_client.resources import (
-    LinkedImage,
-)
+from image_processor_client.resources import LinkedImage
 from image_processor_client.service import Service
 
 

@@ -7,14 +7,9 @@ import math
 import os
 from pathlib import Path
 
-from image_processor_client.arguments import (
-    image_path,
-    request_fields,
-)
+from image_processor_client.arguments import image_path, request_fields
 from image_processor_client.files import replacing
-from image_processor_client.resources import (
-    Rendition,
-)
+from image_processor_client.resources import Rendition
 from image_processor_client.service import Service
 from image_processor_client.waiting import poll_until_completed
 

@@ -6,10 +6,7 @@ from typing import cast
 from urllib.parse import quote
 
 from image_processor_client.arguments import image_path, request_fields
-from image_processor_client.resources import (
-    HiddenFile,
-    Takedown,
-)
+from image_processor_client.resources import HiddenFile, Takedown
 from image_processor_client.service import Service
 
 HIDDEN_FILES = "/api/v1/hidden-files"

@@ -6,13 +6,9 @@ from collections.abc import Callable
 
 import httpx
 
-from image_processor_client.arguments import (
-    ACCEPT_JSON,
-)
+from image_processor_client.arguments import ACCEPT_JSON
 from image_processor_client.errors import NotFinished, ProcessingFailed
-from image_processor_client.resources import (
-    Rendition,
-)
+from image_processor_client.resources import Rendition
 from image_processor_client.service import Service
 
 # The service holds a request with `Prefer: wait` for at most this long.

@@ -22,7 +22,8 @@ async def main():
     settings = load(mode="embedded", data_dir=sys.argv[1], storage_type="local", storage_path=sys.argv[1] + "/blobs",
                     sources={"a": {"origin": "s3://bucket", "public": True}, "b": "http://localhost:1", \
 "c": "/nowhere"})
-    async with wiring.open_ports(settings, wiring.open_dev_issuer(settings), sources=settings.declared_sources()) as ports:
+    sources = settings.declared_sources()
+    async with wiring.open_ports(settings, wiring.open_dev_issuer(settings), sources=sources) as ports:
         await ports.blobs.check()
 
 asyncio.run(main())

@@ -12,6 +12,7 @@ from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
 from gateway.dialects import Original
 from tests.support.by_path.source_urls import md5, parsed, signed, source
+from tests.support.settings import refusal
 
 PICTURE = Original(Format.PNG, (300, 200))
 NOTHING = "effort:normal"
@@ -109,8 +110,7 @@ def test_fields_are_read_and_checked():
         ("defaults", "blend=a"),
         ("defaults", "format"),
     ):
-        with pytest.raises(ValueError, match=f"^{field}: "):
-            read_source({field: value})
+        assert refusal(sources={"shop": {field: value}}).startswith(f"SOURCES: shop: {field}: ")
 
 
 def test_signature_of_imgix_may_stand_anywhere_and_covers_the_rest():
