@@ -170,6 +170,11 @@ def encode(message: Message, file: bytes = b"") -> bytes:
     return b"\n".join((_MESSAGE.dump_json(message), file))
 
 
+def file_size_in(data: bytes) -> int:
+    """Returns the size in bytes of the file in an encoded message."""
+    return len(data) - data.find(b"\n") - 1
+
+
 def decode(data: bytes) -> tuple[Message, bytes]:
     """Returns the message and its file.
 

@@ -83,8 +83,8 @@ async def test_the_questions_about_a_call_share_a_connection(database, no_sweeps
         pool = store.database._calls._pool
 
         for _ in range(3):
-            pool.ask_server(60)
-            await pool._question
+            pool.check_activity(60)
+            await pool._activity_check
 
     assert len(connections) == 1
 

@@ -44,7 +44,7 @@ def postgres_caller():
                 raise ConnectionResetError
 
         with suppress(ConnectionResetError):
-            await executor._repeated(call, is_safe=True)
+            await executor._repeated(call, is_repeatable=True)
         return len(made)
 
     return attempts
