@@ -1,7 +1,14 @@
-"""The gateway's side of a render call.
+"""The gateway's side of render calls: sends a request for one picture to a worker, and waits for the reply.
 
-A file that doesn't travel with its request is stored under the key of a direct upload that has no ticket. So the sweep
-removes what a crash leaves.
+A request goes into a queue as a *call*. The queue is Redis. If Redis fails, it is a table, until a probe finds that
+Redis works again. A small original travels with its call through Redis. Any other goes through the store, under the
+key of a direct upload that has no ticket, so that the sweep removes what a crash leaves.
+
+A worker renews its call's lease while it renders. If the lease ends, the call is *overdue*, and the request is sent
+again as a new call. The first worker may only be slow, so the first reply to either call counts.
+
+A worker may *pass on* a call that it can't render. The request's `if_passed_on` then decides whether the call stays
+queued for other workers, or is withdrawn and sent again later.
 """
 
 import asyncio
@@ -10,7 +17,6 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, overload
 from uuid import UUID, uuid4
@@ -60,11 +66,9 @@ REPORT_SECONDS = 1.0
 # A report counts for this long, so the requests of a gateway that has died drop out.
 REPORT_VALID_SECONDS = 10.0
 
-Overdue = list[asyncio.Task[AnyReply | Outage | None]]
-"""Waits for each of a request's calls whose lease has ended.
-
-Its worker may only be slow, so its reply still counts.
-"""
+Reply = AnyReply | Outage
+Overdue = list[asyncio.Task[Reply | None]]
+"""A task for each of a request's overdue calls, which waits for its reply."""
 _STILL_OPEN = (NoReply.WAITING, NoReply.PASSED_ON)
 
 
@@ -75,9 +79,9 @@ class _Withdrawn(NamedTuple):
 
 
 class RemoteRenderCalls:
-    """Sends render calls to workers in other processes.
+    """Sends render calls to workers in other processes. A request waits `timeout_seconds` for its reply.
 
-    `timeout_seconds`: how long a call waits for its reply.
+    The `_send` methods return None if they got no reply and the request should be sent again.
     """
 
     def __init__(self, redis: RedisCallQueue, table: SqlCallQueue, blobs: BlobStore, timeout_seconds: float) -> None:
@@ -85,14 +89,17 @@ class RemoteRenderCalls:
         self._table = table
         self._blobs = blobs
         self._timeout_seconds = timeout_seconds
-        self._free_bytes = FILE_BUDGET_BYTES
-        # Runs while calls go through the table.
+        self._file_budget_bytes = FILE_BUDGET_BYTES
         self._probing: asyncio.Task[None] | None = None
         self._cleanups: set[asyncio.Task[None]] = set()
         self._process_id = uuid4()
         self._queued = 0
         # Runs while requests are queued.
         self._reporting: asyncio.Task[None] | None = None
+
+    @property
+    def _is_redis_down(self) -> bool:
+        return self._probing is not None
 
     async def close(self) -> None:
         loops = [task for task in (self._probing, self._reporting) if task]
@@ -106,21 +113,25 @@ class RemoteRenderCalls:
     @overload
     async def call(self, request: MeasureRequest) -> MeasureReply: ...
     async def call(self, request: AnyRequest) -> AnyReply:
+        """Returns a worker's reply. Raises Unavailable if the worker has, or if none replies in time."""
         key = f"{INCOMING}{uuid4()}"
         stored: RawObject | None = None
         overdue: Overdue = []
         try:
             async with asyncio.timeout(self._timeout_seconds):
-                reply = await self._with_file_in_redis(request, overdue)
-                # An overdue call keeps its file in Redis, so the budget has no room for that of a second attempt.
+                reply = await self._send_with_file(request, overdue)
+                # A second attempt uses the store too, because the overdue call's file still takes room in Redis.
                 if reply is None and not isinstance(request.original, RawObject):
                     stored = await asyncio.to_thread(_describe, key, request.original)
                     await self._blobs.put(Bucket.RAW, key, request.original, "application/octet-stream", durable=False)
                     request = replace(request, original=stored)
                 while reply is None and len(overdue) < ATTEMPTS:
-                    send = partial(self._through, self._table) if self._probing else self._through_redis
-                    reply = await send(request, overdue)
-                reply = reply or await _first_reply(overdue)
+                    if self._is_redis_down:
+                        reply = await self._send_through(self._table, request, overdue)
+                    else:
+                        reply = await self._send_through_redis(request, overdue)
+                if reply is None:
+                    reply = await _first_reply(overdue)
         except TimeoutError:
             raise Unavailable("workers", f"no reply to a render call in {self._timeout_seconds:g} s") from None
         finally:
@@ -146,15 +157,13 @@ class RemoteRenderCalls:
         )
 
     def report_queued(self, count: int) -> None:
+        """Notes how many requests wait in this process before they may `call`, for every process's `waiting`."""
         self._queued = count
         if count and (self._reporting is None or self._reporting.done()):
             self._reporting = asyncio.create_task(self._report(), context=Context())
 
     async def _report(self) -> None:
-        """Writes to the table, which also works without Redis.
-
-        A queue that empties within REPORT_SECONDS costs no query.
-        """
+        """Writes the number until it is zero. A queue that empties within REPORT_SECONDS costs no query."""
         reported = 0
         while self._queued or reported:
             await asyncio.sleep(REPORT_SECONDS)
@@ -169,47 +178,39 @@ class RemoteRenderCalls:
             count += await self._redis.count()
         return count
 
-    async def _with_file_in_redis(self, request: AnyRequest, overdue: Overdue) -> AnyReply | Outage | None:
-        """Sends the request and its file through Redis.
-
-        Returns None if the file has to go through the store.
-        """
+    async def _send_with_file(self, request: AnyRequest, overdue: Overdue) -> Reply | None:
+        """Sends the request and its original through Redis, if the original isn't stored yet and fits the budget."""
         file = request.original
-        if isinstance(file, RawObject) or self._probing:
+        if isinstance(file, RawObject) or self._is_redis_down:
             return None
         size_bytes = len(file) if isinstance(file, bytes) else file.stat().st_size
-        if size_bytes > min(MAX_FILE_BYTES, self._free_bytes):
+        if size_bytes > min(MAX_FILE_BYTES, self._file_budget_bytes):
             return None
-        self._free_bytes -= size_bytes
+        self._file_budget_bytes -= size_bytes
         try:
             content = file if isinstance(file, bytes) else await asyncio.to_thread(file.read_bytes)
-            return await self._through_redis(request, overdue, content)
+            return await self._send_through_redis(request, overdue, content)
         finally:
-            if overdue:
+            if overdue:  # The file stays in Redis for as long as its call does.
                 overdue[0].add_done_callback(lambda _: self._refund(size_bytes))
             else:
                 self._refund(size_bytes)
 
     def _refund(self, size_bytes: int) -> None:
-        self._free_bytes += size_bytes
+        self._file_budget_bytes += size_bytes
 
-    async def _through_redis(
-        self, request: AnyRequest, overdue: Overdue, file: bytes = b""
-    ) -> AnyReply | Outage | None:
-        """Sends the request through Redis.
+    async def _send_through_redis(self, request: AnyRequest, overdue: Overdue, file: bytes = b"") -> Reply | None:
+        """If Redis fails, switches all requests to the table."""
+        if self._is_redis_down:
+            return None
+        try:
+            return await self._send_through(self._redis, request, overdue, file)
+        except Unavailable as error:
+            if self._probing is None:
+                self._probing = asyncio.create_task(self._probe_redis(error.reason), context=Context())
+            return None
 
-        Returns None if its lease has ended, or it has to go through the table.
-        """
-        if not self._probing:
-            try:
-                return await self._through(self._redis, request, overdue, file)
-            except Unavailable as error:
-                self._probing = self._probing or asyncio.create_task(
-                    self._wait_for_redis(error.reason), context=Context()
-                )
-        return None
-
-    async def _wait_for_redis(self, reason: str) -> None:
+    async def _probe_redis(self, reason: str) -> None:
         log.warning("Redis carries no render calls, so they go through the database, which is slower", reason=reason)
         while True:
             await asyncio.sleep(PROBE_SECONDS)
@@ -219,49 +220,49 @@ class RemoteRenderCalls:
         self._probing = None
         log.info("render calls go through Redis again")
 
-    async def _through(
+    async def _send_through(
         self, queue: CallQueue, request: AnyRequest, overdue: Overdue, file: bytes = b""
-    ) -> AnyReply | Outage | None:
-        """Sends the request through the queue, and returns its reply or that of an overdue call.
-
-        If its lease ends, adds the call to `overdue` and returns None. Raises Unavailable only if the queue has failed.
-        """
-        while isinstance(reply := await self._send(queue, request, overdue, file), _Withdrawn):
+    ) -> Reply | None:
+        """Sends the request again each time that it is withdrawn. Raises Unavailable only if the queue has failed."""
+        while True:
+            reply = await self._send_once(queue, request, overdue, file)
+            if not isinstance(reply, _Withdrawn):
+                return reply
             try:
                 await reply.policy.wait_to_resend()
             except Unavailable as error:
                 return Outage(service=error.service, reason=error.reason)
-        return reply
 
-    async def _send(
+    async def _send_once(
         self, queue: CallQueue, request: AnyRequest, overdue: Overdue, file: bytes
-    ) -> AnyReply | Outage | _Withdrawn | None:
+    ) -> Reply | _Withdrawn | None:
+        """Adds one call, and returns its reply or that of an overdue call. If its lease ends, adds it to `overdue`."""
+        policy = request.if_passed_on
         lane = _name_in_queue(request.lane)
         call_id = uuid4()
         reply: bytes | NoReply = NoReply.WAITING
         try:
             await queue.add(call_id, lane, messages.encode(_message_of(request), file), self._timeout_seconds)
             while reply in _STILL_OPEN:
-                if late := next((task.result() for task in overdue if task.done() and task.result()), None):
-                    return late
+                for task in overdue:
+                    if task.done() and task.result():
+                        return task.result()
                 reply = await queue.collect(call_id)
-                if reply is NoReply.PASSED_ON and request.if_passed_on and not await request.if_passed_on.may_stay():
-                    return _Withdrawn(request.if_passed_on)
+                if reply is NoReply.PASSED_ON and policy and not await policy.may_stay():
+                    return _Withdrawn(policy)
         finally:
             if reply in _STILL_OPEN:
                 self._clean_up(queue.remove(call_id))
         if isinstance(reply, bytes):
             return _reply_in(reply)
         log.warning("a worker was lost during a render call, or is very slow")
-        overdue.append(task := asyncio.create_task(_late_reply(queue, call_id)))
-        task.add_done_callback(lambda _: self._clean_up(queue.remove(call_id)))
+        waiting = asyncio.create_task(_late_reply(queue, call_id))
+        waiting.add_done_callback(lambda _: self._clean_up(queue.remove(call_id)))
+        overdue.append(waiting)
         return None
 
     def _clean_up(self, removal: Coroutine[Any, Any, None]) -> None:
-        """Runs the removal in the background.
-
-        If it fails, the call expires, or the sweep removes the file.
-        """
+        """Runs the removal in the background. If it fails, the call expires, or the sweep removes the file."""
 
         async def remove() -> None:
             with suppress(Unavailable):
@@ -272,19 +273,17 @@ class RemoteRenderCalls:
         task.add_done_callback(self._cleanups.discard)
 
 
-async def _late_reply(queue: CallQueue, call_id: UUID) -> AnyReply | Outage | None:
-    """Waits for the reply to a call whose lease has ended.
-
-    Returns None if the queue fails.
-    """
+async def _late_reply(queue: CallQueue, call_id: UUID) -> Reply | None:
+    """Waits for the reply to an overdue call. Returns None if the queue fails."""
     with suppress(Unavailable):
-        while isinstance(reply := await queue.collect(call_id), NoReply):
-            pass
-        return _reply_in(reply)
+        while True:
+            reply = await queue.collect(call_id)
+            if isinstance(reply, bytes):
+                return _reply_in(reply)
     return None
 
 
-async def _first_reply(overdue: Overdue) -> AnyReply | Outage:
+async def _first_reply(overdue: Overdue) -> Reply:
     for each in asyncio.as_completed(overdue):
         if reply := await each:
             return reply
@@ -329,7 +328,7 @@ def _message_of(request: AnyRequest) -> RenderMessage | MeasureMessage:
     )
 
 
-def _reply_in(data: bytes) -> AnyReply | Outage:
+def _reply_in(data: bytes) -> Reply:
     reply, content = messages.decode(data)
     if isinstance(reply, Measured | Failure | Outage):
         return reply
