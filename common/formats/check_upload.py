@@ -7,10 +7,11 @@ from pkgutil import resolve_name
 from typing import BinaryIO, overload
 
 from common.errors import TooLarge, UnsupportedMedia
-from common.formats import MEASURED, SNIFFED_BYTES, Format, Limits, sniff
+from common.formats import MEASURED, Format, Limits
 from common.formats.header import Content, FileBytes, Header
 from common.formats.metadata_blocks import has_metadata
 from common.formats.sent_as_text import conversion_refusal, is_converted
+from common.formats.sniffing import SNIFFED_BYTES, sniff
 from common.formats.unsupported import NAMED_BY, is_raw, refusal_of
 
 WINDOW_BYTES = 64 * 1024

@@ -10,17 +10,8 @@ from dataclasses import dataclass, replace
 from common.errors import TooLarge
 from common.formats import Format, Size
 from common.formats.header import Box, Extent, FileBytes, Header
-from common.formats.heif_boxes import (
-    Properties,
-    Span,
-    colours,
-    inside_meta,
-    item_extents,
-    kinds,
-    properties,
-    references,
-    shown,
-)
+from common.formats.heif_boxes import Properties, Span, inside_meta, item_extents, kinds, properties, references
+from common.formats.heif_properties import colours, shown
 from common.formats.heif_tracks import read_track
 
 # The fixed part of HEVC's settings, and a limit for the parameter sets that follow. Each tile is decoded with a copy.

@@ -1,22 +1,29 @@
-"""The boxes of a HEIC or AVIF file that describe its items.
+"""Reads the boxes of a HEIC or AVIF file that describe its items.
 
-They list the items, their references, and the properties that say how they are shown.
+A *box* is a length, a name of four letters, and contents, which may be more boxes. An *item* is a numbered part of the
+file, such as a picture, a tile or the EXIF data. These boxes describe the items:
+
+    meta
+        pitm    which item is the main picture
+        iinf    each item's type, in a box `infe`
+        iloc    where each item's bytes are
+        idat    the bytes of small items; the others are in `mdat`, outside of `meta`
+        iref    references between items, such as from a grid to its tiles
+        iprp    properties: `ipco` lists them, and `ipma` assigns them to items
 
 Sources: ISO/IEC 14496-12, 8.11; ISO/IEC 23008-12, 6.5 (properties).
 """
 
 from collections.abc import Iterator
-from fractions import Fraction
 
-from common.formats import Size
-from common.formats.header import Box, Extent, FileBytes
+from common.formats.header import Extent, FileBytes
 
-# A phone's picture of 200 megapixels has about 1,000 tiles, each in four lists. This allows for 20,000 parts.
+# A file has a budget of steps, which bounds the work on a hostile one. At this price, it allows for 20,000 parts.
+# A phone's picture of 200 megapixels has about 1,000 tiles, each in four lists.
 _STEPS_A_PART = 20
-_LONGEST_PROFILE = 4 << 20
-# EXIF's orientation, by where the upright picture's right and down point in the stored one. There, 1 is right and 1j is
-# down.
-_ORIENTATIONS = {(1, 1j): 1, (-1, 1j): 2, (-1, -1j): 3, (1, -1j): 4, (1j, 1): 5, (-1j, 1): 6, (-1j, -1): 7, (1j, -1): 8}
+# An item's "construction method" in `iloc`: what its offsets refer to.
+_IN_FILE = 0
+_IN_IDAT = 1
 
 
 class Span:
@@ -34,10 +41,7 @@ class Span:
         return int.from_bytes(self.take(length), "big", signed=True)
 
     def take(self, length: int) -> bytes:
-        """Returns a copy of the next bytes.
-
-        The caller has to limit the length.
-        """
+        """Returns a copy of the next bytes. The caller has to limit the length."""
         self.at += length
         if self.at > self.end:
             raise self.file.damaged("one of its parts ends early")
@@ -48,15 +52,12 @@ class Span:
         return self.number(1), self.number(3)
 
     def boxes(self) -> Iterator[tuple[bytes, Span]]:
-        """Yields the name and the contents of each box.
-
-        A box of length 0 reaches to the end.
-        """
+        """Yields the name and the contents of each box. A box of length 0 reaches to the end."""
         while self.at < self.end:
             start = self.at
             length = self.number(4)
             name = self.take(4)
-            if length == 1:
+            if length == 1:  # the real length follows, in 64 bits
                 length = self.number(8)
             end = start + length if length else self.end
             if end > self.end:
@@ -74,6 +75,7 @@ class Span:
         return Span(self.file, at, end)
 
     def spend(self, parts: int = 1) -> None:
+        """Charges the file's budget of steps, and raises UnsupportedMedia once that is used up."""
         self.file.spend(parts * _STEPS_A_PART)
 
 
@@ -81,10 +83,7 @@ Properties = list[tuple[bytes, Span]]
 
 
 def inside_meta(file: Span) -> dict[bytes, Span]:
-    """Returns the boxes inside `meta`.
-
-    If there are several of a name, the first one counts.
-    """
+    """Returns the boxes inside `meta`, by name. If there are several of a name, the first one counts."""
     has_video = False
     for name, box in file.boxes():
         has_video |= name == b"moov"
@@ -101,134 +100,81 @@ def inside_meta(file: Span) -> dict[bytes, Span]:
     raise file.file.damaged("it has no list of its contents")
 
 
-def item_extents(box: Span, inside: Span | None) -> Iterator[tuple[int, tuple[Extent, ...]]]:
-    """Yields each item, and where its bytes are.
-
-    `inside`: the box `idat`, which holds small items.
-    """
-    version, _ = box.versioned()
-    sizes = box.number(2)
-    of_offset = sizes >> 12
-    of_length = sizes >> 8 & 15
-    of_base = sizes >> 4 & 15
-    of_index = sizes & 15 if version else 0
-    for _ in range(box.number(4 if version == 2 else 2)):
-        item = box.number(4 if version == 2 else 2)
-        method = box.number(2) & 15 if version else 0
-        box.take(2)  # which file: always this one
-        base = box.number(of_base)
-        end = box.file.size
-        if method == 1 and inside is not None:
-            base = base + inside.at
-            end = inside.end
+def item_extents(iloc: Span, idat: Span | None) -> Iterator[tuple[int, tuple[Extent, ...]]]:
+    """Yields each item, and the ranges of the file that hold its bytes. An item built from other items has none."""
+    version, _ = iloc.versioned()
+    # Four numbers of four bits say how many bytes the fields below take.
+    offset_bytes, length_bytes = divmod(iloc.number(1), 16)
+    base_bytes, index_bytes = divmod(iloc.number(1), 16)
+    if version == 0:
+        index_bytes = 0
+    id_bytes = 4 if version == 2 else 2
+    item_count = iloc.number(id_bytes)
+    for _ in range(item_count):
+        item = iloc.number(id_bytes)
+        method = iloc.number(2) & 0xF if version else _IN_FILE
+        iloc.take(2)  # which file: always this one
+        base = iloc.number(base_bytes)
+        end = iloc.file.size
+        if method == _IN_IDAT and idat is not None:
+            base += idat.at
+            end = idat.end
         extents = []
-        count = box.number(2)
-        box.spend(count + 1)
-        for _ in range(count):
-            box.take(of_index)
-            start = base + box.number(of_offset)
-            length = box.number(of_length)
+        extent_count = iloc.number(2)
+        iloc.spend(extent_count + 1)
+        for _ in range(extent_count):
+            iloc.take(index_bytes)
+            start = base + iloc.number(offset_bytes)
+            length = iloc.number(length_bytes)
             extents.append((start, start + length if length else end))
-        yield item, tuple(extents) if method < 2 else ()
+        yield item, tuple(extents) if method in (_IN_FILE, _IN_IDAT) else ()
 
 
-def kinds(box: Span) -> Iterator[tuple[int, bytes]]:
-    version, _ = box.versioned()
-    box.take(4 if version else 2)
-    for name, entry in box.boxes():
+def kinds(iinf: Span) -> Iterator[tuple[int, bytes]]:
+    """Yields each item and its type, such as `av01`, `grid` or `Exif`."""
+    version, _ = iinf.versioned()
+    iinf.take(4 if version else 2)  # the number of entries
+    for name, entry in iinf.boxes():
         if name == b"infe":
             version, _ = entry.versioned()
-            if version >= 2:
+            if version >= 2:  # earlier versions have no type
                 item = entry.number(2 if version == 2 else 4)
-                _ = entry.take(2)
+                entry.take(2)  # how the item is protected
                 yield item, entry.take(4)
 
 
-def properties(box: Span) -> dict[int, Properties]:
-    """Returns the properties of each item.
-
-    The file has one list of properties, and another list that assigns them to items.
-    """
+def properties(iprp: Span) -> dict[int, Properties]:
+    """Returns the properties of each item, as the names and contents of their boxes."""
     found: dict[int, Properties] = {}
-    parts = list(box.boxes())
+    parts = list(iprp.boxes())
     listed = next((list(part.boxes()) for name, part in parts if name == b"ipco"), [])
     for name, part in parts:
         if name == b"ipma":
-            version, flags = part.versioned()
-            for _ in range(part.number(4)):
-                item = part.number(4 if version else 2)
-                count = part.number(1)
-                part.spend(count + 1)
-                numbers = [part.number(2) & 0x7FFF if flags & 1 else part.number(1) & 0x7F for _ in range(count)]
-                found.setdefault(item, []).extend(listed[number - 1] for number in numbers if 0 < number <= len(listed))
+            for item, positions in _assignments(part):
+                assigned = [listed[position - 1] for position in positions if 0 < position <= len(listed)]
+                found.setdefault(item, []).extend(assigned)
     return found
 
 
-def references(box: Span) -> Iterator[tuple[bytes, int, tuple[int, ...]]]:
+def _assignments(ipma: Span) -> Iterator[tuple[int, list[int]]]:
+    """Yields each item, and the positions of its properties in `ipco`, counted from 1."""
+    version, flags = ipma.versioned()
+    # A position's highest bit only says whether the property is essential.
+    position_bytes, mask = (2, 0x7FFF) if flags & 1 else (1, 0x7F)
+    item_count = ipma.number(4)
+    for _ in range(item_count):
+        item = ipma.number(4 if version else 2)
+        count = ipma.number(1)
+        ipma.spend(count + 1)
+        yield item, [ipma.number(position_bytes) & mask for _ in range(count)]
+
+
+def references(iref: Span) -> Iterator[tuple[bytes, int, tuple[int, ...]]]:
     """Yields each reference: its kind, the item that it belongs to, and the items that it names."""
-    width = 4 if box.versioned()[0] else 2
-    for name, entry in box.boxes():
-        item = entry.number(width)
+    version, _ = iref.versioned()
+    id_bytes = 4 if version else 2
+    for name, entry in iref.boxes():
+        item = entry.number(id_bytes)
         count = entry.number(2)
         entry.spend(count)
-        yield name, item, tuple(entry.number(width) for _ in range(count))
-
-
-def shown(listed: Properties, size: Size) -> tuple[Box, int]:
-    """Returns the part of the stored picture that is shown, and its orientation.
-
-    The steps may come in any order.
-    """
-    # Where the shown picture has its top left corner, and where its right and down point. See _ORIENTATIONS.
-    corner, right, down = 0j, 1 + 0j, 1j
-    width, height = size
-    for name, found in listed:
-        box = Span(found.file, found.at, found.end)
-        if name == b"clap":
-            left, top, width, height = _part(box, (width, height))
-            corner += left * right + top * down
-        elif name == b"irot":
-            for _ in range(box.number(1) & 3):  # quarter turns to the left
-                corner, right, down, width, height = corner + width * right, down, -right, height, width
-        elif name == b"imir" and box.number(1) & 1:
-            corner, right = corner + width * right, -right
-        elif name == b"imir":
-            corner, down = corner + height * down, -down
-    opposite = corner + width * right + height * down
-    (left, last_x), (top, last_y) = (
-        sorted(map(int, pair)) for pair in ((corner.real, opposite.real), (corner.imag, opposite.imag))
-    )
-    return (left, top, last_x, last_y), _ORIENTATIONS[right, down]
-
-
-def _part(box: Span, size: Size) -> tuple[int, int, int, int]:
-    """Returns left, top, width and height.
-
-    The box has the size, and how far the middle is from the picture's, as fractions.
-    """
-    box.spend(2)
-    numbers = [(box.signed(4), box.signed(4)) for _ in range(4)]
-    if any(below <= 0 for _, below in numbers):
-        raise box.file.damaged("the part of the picture to show has an impossible size")
-    width, height, x, y = (Fraction(*number) for number in numbers)
-    left = int((size[0] - width) / 2 + x)
-    top = int((size[1] - height) / 2 + y)
-    right, bottom = left + round(width), top + round(height)
-    if not (0 <= left < right <= size[0] and 0 <= top < bottom <= size[1]):
-        raise box.file.damaged("the part to show reaches beyond the picture")
-    return left, top, right - left, bottom - top
-
-
-def colours(listed: Properties) -> tuple[bytes | None, bytes | None]:
-    """Returns the first profile and the first code points."""
-    profile = None
-    code_points = None
-    for name, found in listed:
-        if name == b"colr":
-            box = found.part(found.at, found.end)
-            kind = box.take(4)
-            if kind == b"nclx":
-                code_points = code_points or box.take(7)
-            elif kind in (b"prof", b"rICC") and box.end - box.at <= _LONGEST_PROFILE:
-                profile = profile or box.take(box.end - box.at)
-    return profile, code_points
+        yield name, item, tuple(entry.number(id_bytes) for _ in range(count))

@@ -3,7 +3,8 @@
 Source: RFC 9649, section 2.7; AV1 Image File Format, section 4 (auxiliary images).
 """
 
-from common.formats import Format, jxl, sniff
+from common.formats import Format, jxl
+from common.formats.sniffing import sniff
 
 # Enough for an ordinary colour profile, which comes before what matters here.
 HEAD_BYTES = 65_536

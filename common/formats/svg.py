@@ -11,8 +11,8 @@ from functools import partial
 from xml.parsers import expat
 
 from common.errors import TooLarge, UnsupportedMedia
-from common.formats import text_of
 from common.formats.header import FileBytes, Header
+from common.formats.sniffing import text_of
 
 # Where the root element's start tag must end. Each is tried in turn. draw.io keeps a whole diagram in an attribute.
 _HEAD_BYTES = (4 << 10, 64 << 10, 2 << 20)

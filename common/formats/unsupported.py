@@ -9,9 +9,10 @@ from contextlib import contextmanager, suppress
 from itertools import chain
 
 from common.errors import UnsupportedMedia
-from common.formats import ALLOWED, EXTENSIONS, Format, first_name, sniff
+from common.formats import ALLOWED, EXTENSIONS, Format
 from common.formats.header import FileBytes
 from common.formats.sent_as_text import text_refusal
+from common.formats.sniffing import first_name, sniff
 from common.formats.tiff_directory import Directory
 
 NAMED_BY = 1024

@@ -1,4 +1,8 @@
-"""The port to a source's origin: a web server, a bucket or a folder."""
+"""The port to an origin: the web server, bucket or folder from which a source fetches its files.
+
+A file is named by its `path`, which is decoded, such as `a b.jpg`. If its URL has a query or a spelling that decoding
+would lose, `target` is the percent-encoded path and query to request. Otherwise `target` is empty.
+"""
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
@@ -7,15 +11,16 @@ from typing import NamedTuple, Protocol
 
 from common.domain.delivery.byte_range import ByteRange
 
-# A path that no origin has, to see how it responds.
+# A check requests this path to see how an origin reports a missing file.
 NO_SUCH_FILE = "image-processor-check.jpg"
 
 
 class OriginFile(NamedTuple):
     """A file that an origin is sending.
 
-    `size_bytes`: what the origin has announced, if anything.
-    `validator` is a short text that changes with the file, such as its ETag. It is empty if the origin gives none.
+    Attributes:
+        validator: A short text that changes with the file, such as its ETag. Empty if the origin gives none.
+        size_bytes: The size that the origin has announced, if any.
     """
 
     validator: str
@@ -26,11 +31,10 @@ class OriginFile(NamedTuple):
 class PartRequest(NamedTuple):
     """A request for an origin's file, or for a part of it.
 
-    `path` and `target` are a `SourcePath`'s.
-    `piece_bytes`: how much to read at a time, where the origin has a choice.
-
-    `allows`: whether a symbolic link or a redirect may lead to a decoded path. Outside of the origin, it gets only the
-    name.
+    Attributes:
+        piece_bytes: How much to read at a time, where the origin has a choice.
+        allows: Tells whether a symbolic link or a redirect may lead to a decoded path. For a place outside of the
+            origin, it gets only the file's name.
     """
 
     path: str
@@ -41,13 +45,14 @@ class PartRequest(NamedTuple):
 
 
 class FilePart(NamedTuple):
-    """A file, or a `part` of it.
+    """An origin's response to a `PartRequest`.
 
-    `etag` and `last_modified` are values for those headers, or empty.
-
-    `file_bytes`: the size of the whole file, which is always known for a part. `has_ranges`: the origin gives parts of
-    it.
-    `charset`: the one that the origin names, in lower case, or empty.
+    Attributes:
+        etag: The value for that header, or empty. The same goes for `last_modified`.
+        file_bytes: The size of the whole file. It is always known if `part` is set.
+        part: The bytes that `chunks` yields, or None for the whole file.
+        has_ranges: Whether the origin can send parts of this file.
+        charset: The charset that the origin names, in lower case, or empty.
     """
 
     etag: str
@@ -70,44 +75,44 @@ class LocalFile(NamedTuple):
 
 
 class Origin(Protocol):
-    """Only reads.
+    """Reads an origin's files.
 
-    No path leads out of the origin, whatever symbolic links or redirects there are, except where imports may go.
+    No path leads out of the origin, whatever symbolic links or redirects there are. The one exception is a redirect to
+    a place from which imports are allowed too.
     """
 
     def open(self, path: str, validator: str = "", target: str = "") -> AbstractAsyncContextManager[OriginFile | None]:
-        """Opens a file for streaming.
+        """Opens a file for streaming. Yields None if the file still has this validator.
 
-        Yields None if it still has this validator. `path` and `target` are a `SourcePath`'s.
+        One time limit covers the request and the `with` block.
 
-        One time limit covers everything, also the `with` block. Raises ImageNotFound only if the origin itself is there
-        and says that the file isn't, also in a way that the source's `missing` names. Raises OriginFailed in an
-        outage: a 5xx, 408, 429, a network error, an empty folder, a file that breaks off, a firewall's challenge, or a
-        bucket's error about credentials or a clock. Raises OriginRefused for any other response without the file.
+        Raises:
+            ImageNotFound: The origin is up and says that the file is missing, perhaps in a way that the source's
+                setting `missing` names.
+            OriginFailed: An outage: a 5xx, 408, 429, a network error, an empty folder, a file that breaks off, a
+                firewall's challenge, or a bucket's error about credentials or a clock.
+            OriginRefused: Any other response without the file.
         """
 
     def open_part(self, request: PartRequest) -> AbstractAsyncContextManager[FilePart]:
-        """Opens a file of any size.
+        """Opens a file of any size. Yields the requested part, its beginning, or else the whole file.
 
-        Yields the asked part, its beginning, or the whole file if the origin gives no such part.
+        The time limit applies only while the origin sends nothing, so the `with` block may take any time.
 
-        The time limit is for silence, so the `with` block may take any time. Raises what `open` does, but always
-        OriginRefused for a page of HTML. The chunks raise OriginFailed, before their last byte, if the file breaks off
-        or changes.
+        Raises what `open` does, but always OriginRefused for a page of HTML. The chunks raise OriginFailed, before
+        their last byte, if the file breaks off or changes.
         """
 
     async def resolve(self, path: str) -> str:
-        """Returns the one path of a file that has several, by symbolic links or Unicode forms.
-
-        Raises OriginFailed.
+        """Returns the canonical path of a file that symbolic links or Unicode forms give several. Raises OriginFailed.
 
         Only a folder can tell. Other origins return the path as it is, and so does a folder for a missing file.
         """
 
     async def has_folder(self, path: str) -> bool:
-        """Returns whether the path names a folder.
+        """Whether the path names a folder. A web server can't tell, nor a bucket that may not be listed.
 
-        A web server can't tell, nor a bucket that may not be listed. Raises nothing.
+        Raises nothing.
         """
 
     async def check(self) -> None:
@@ -115,12 +120,10 @@ class Origin(Protocol):
 
 
 class LocalOrigin(Origin, Protocol):
-    """The origin of a source that `is_folder`."""
+    """An origin that is a folder on this machine, whose files can be read where they are."""
 
     def in_place(self, path: str) -> AbstractAsyncContextManager[LocalFile]:
-        """Opens a file without copying it.
-
-        Raises ImageNotFound and OriginFailed, as `open` does.
+        """Opens a file without copying it. Raises ImageNotFound and OriginFailed, as `open` does.
 
         The `with` block has no time limit. Its end raises OriginFailed if the file has changed meanwhile.
         """

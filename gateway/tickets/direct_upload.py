@@ -28,7 +28,8 @@ from common.errors import (
     Unavailable,
     UnsupportedMedia,
 )
-from common.formats import Format, sniff
+from common.formats import Format
+from common.formats.sniffing import sniff
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import ReceivedFile, WorkLimits

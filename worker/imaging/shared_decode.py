@@ -21,8 +21,9 @@ from common.domain.processings.reduced_decoding import large_jpeg_box
 from common.domain.processings.reduced_steps import needs_translation
 from common.domain.processings.render_options import RenderOptions
 from common.domain.processings.size_limits import is_large_jpeg
-from common.formats import Format, Limits, sniff
+from common.formats import Format, Limits
 from common.formats.header import Header
+from common.formats.sniffing import sniff
 from worker.imaging.decoding import checked_header, damage_is_refused, frames_of
 from worker.imaging.decoding.picture import Frame, mapped
 from worker.imaging.gamut import resolve_gamut

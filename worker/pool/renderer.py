@@ -33,7 +33,8 @@ from common.domain.processings.processing import Processing
 from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.domain.steps.plugin import PluginFailed, PluginStep
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
-from common.formats import SNIFFED_BYTES, Format, Size, sniff
+from common.formats import Format, Size
+from common.formats.sniffing import SNIFFED_BYTES, sniff
 from common.observability.telemetry import CHILDREN_LOST, CHILDREN_USED, POOL_RESTARTS, log
 from common.ports.renderer import FACE_MODELS, INSTALL_MODELS, ResultBuffer
 from common.runtime.cgroups import usable_bytes

@@ -21,7 +21,7 @@ from common.domain.confirmed_reads import confirmed_reads
 from common.domain.ids import time_of
 from common.domain.images.set_aside import SetAsideFile, set_aside_key
 from common.errors import Archived, BlobNotFound, Full, Unreadable
-from common.formats import sniff
+from common.formats.sniffing import sniff
 from common.observability.telemetry import SWEPT, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket

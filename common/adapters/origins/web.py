@@ -36,7 +36,7 @@ from common.adapters.slow_line import Line
 from common.adapters.web.downloads import HEADERS, MAX_REDIRECTS, REDIRECTS, HttpDownloader, Response, target_of
 from common.domain.sources.source import NO_PICTURE
 from common.errors import AddressRefused, ImageNotFound, ImportFailed, OriginFailed, OriginRefused
-from common.formats import sniff
+from common.formats.sniffing import sniff
 from common.ports.origin import FilePart, OriginFile, PartRequest
 from common.ports.web_client import ResponseHead, declared_bytes
 from common.runtime.connections import trusting_also

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from common.errors import UnsupportedMedia
-from common.formats import Format, sniff
+from common.formats import Format
+from common.formats.sniffing import sniff
 from tests.support.files.hostile_files import tiff
 from tests.unit.formats.conftest import Inspect
 

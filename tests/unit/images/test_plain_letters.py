@@ -5,7 +5,7 @@ import unicodedata
 
 import pytest
 
-from common.adapters.sql.images.listing.search import not_plain, plain_letters
+from common.adapters.sql.images.listing.plain_letters import not_plain, plain_letters
 from common.domain.images.search_text import searched_form
 
 

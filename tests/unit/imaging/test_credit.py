@@ -12,7 +12,8 @@ import pytest
 from PIL import Image, ImageSequence, PngImagePlugin
 
 from common.domain.processings.render_options import RenderOptions
-from common.formats import Format, sniff
+from common.formats import Format
+from common.formats.sniffing import sniff
 from tests.support.files.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, read_credit, saved, sources, xmp
 from tests.support.imaging.rendering import BLUE, LIMITS
 from worker.imaging.metadata.credit import Credit

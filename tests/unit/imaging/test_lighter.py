@@ -7,7 +7,7 @@ import pytest
 from PIL import Image, ImageChops, ImageDraw
 
 from common.domain.sources.optimizations import Optimizations
-from common.formats import sniff
+from common.formats.sniffing import sniff
 from tests.support.files.pictures import photo
 from tests.support.imaging.rendering import render
 from worker.imaging.encoding import webp

@@ -9,7 +9,7 @@ from itertools import accumulate
 
 from PIL import Image
 
-from common.formats import Limits, Size, heif_boxes
+from common.formats import Limits, Size, heif_boxes, heif_properties
 from common.formats.header import FileBytes
 from common.formats.heif import HeifHeader
 from common.formats.heif_boxes import Properties, Span
@@ -89,7 +89,7 @@ def _pictures(file: FileBytes) -> tuple[list[_Item], list[_Reference]]:
     for item in order:
         content = b"".join(file.content[start:end] for start, end in extents[item])
         size = _size(properties[item])
-        require(heif_boxes.shown(properties[item], size) == ((0, 0, *size), 1))
+        require(heif_properties.shown(properties[item], size) == ((0, 0, *size), 1))
         kept = _kept(properties[item], is_alpha=item in alphas)
         if item in tiles:
             items.append(_Item(_GRID, _grid(content, size, _size(properties[tiles[item][0]])), kept))
@@ -116,7 +116,7 @@ def _kept(properties: Properties, *, is_alpha: bool) -> tuple[bytes, ...]:
         kept[b"av1C"] = found[b"av1C"][:4]  # units with metadata may follow
     if b"pixi" in found:
         kept[b"pixi"] = bytes(4) + found[b"pixi"][4 : 5 + found[b"pixi"][4]]
-    if code_points := heif_boxes.colours(properties)[1]:
+    if code_points := heif_properties.colours(properties)[1]:
         kept[b"colr"] = b"nclx" + code_points
     if is_alpha:
         kept[b"auxC"] = _ALPHA

@@ -10,9 +10,10 @@ from xml.parsers import expat
 
 from common.domain.processings.processing import parse
 from common.errors import TooLarge, UnsupportedMedia
-from common.formats import SNIFFED_BYTES, Format, Limits, sniff, text_of
+from common.formats import Format, Limits
 from common.formats.check_upload import read_header
 from common.formats.header import Header
+from common.formats.sniffing import SNIFFED_BYTES, sniff, text_of
 from worker.imaging.decoding import decode
 from worker.imaging.svg.references import without_references
 

@@ -9,7 +9,7 @@ from sqlalchemy import ColumnElement, Select, and_, func, select, tuple_
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.listing.paging import written_out
-from common.adapters.sql.images.listing.tags import stored_variants
+from common.adapters.sql.images.listing.tag_variants import stored_variants
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TAGS
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.states import HAS_FAILED, is_cancellable, is_in, is_pausing

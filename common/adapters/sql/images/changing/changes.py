@@ -1,13 +1,17 @@
 """Changes a stored image: its labels, its key, and whether it is in the trash or deleted.
 
-common/domain/images/key_moves.py decides about the keys.
+Most changes concern one row. A change of the key or a move to the trash may also concern the key's *holder* (the image
+that has it now), its *earlier versions* (the images that had it before), and the uploads that are waiting to take it.
+common/domain/images/key_moves.py decides what is allowed.
 
-locks.py has the order of locks.
+Keys are locked before images (see ../locks.py). If an image gets another key between those two locks, `holds_keys` is
+false, and the transaction starts again.
 """
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from typing import NamedTuple
 from uuid import UUID
 
 from sqlalchemy.ext.asyncio import AsyncConnection
@@ -59,24 +63,33 @@ class ChangedImage:
     queued: Sequence[Job] = ()
 
 
+class _Arrival(NamedTuple):
+    """An image that has taken a key, the other images that this has changed, and the holder that it has overwritten."""
+
+    image: Image
+    affected: list[Image]
+    replaced_id: UUID | None = None
+
+
 class ImageChanger:
     def __init__(self, db: Database) -> None:
         self._db = db
         self._steps = ChangeSteps(db)
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
-        """See `ImageStore.change`."""
+        """Applies the change. Returns None if the owner has no such image."""
         changed = await self._db.run(lambda: self._try_change_alone(image_id, owner, change))
         return changed or await self._change_with_others(image_id, owner, change)
 
     async def mark_deleted(
         self, image_id: UUID, owner: str | None, due_in: timedelta, spared: Container[UUID]
     ) -> DeletedImage | None:
-        """See `ImageStore.mark_deleted`."""
+        """Marks the image for deletion after `due_in`, and trashes its earlier versions, except the `spared` ones."""
         db = self._db
         is_chosen = is_image(image_id, owner)
         async with db.transaction() as connection:
-            if deleted := await mark_rows_deleted(db, connection, is_chosen & _LEAVES_NO_VERSIONS, due_in):
+            deleted = await mark_rows_deleted(db, connection, is_chosen & _LEAVES_NO_VERSIONS, due_in)
+            if deleted:
                 return deleted
         while True:
             async with db.transaction() as connection:
@@ -93,7 +106,10 @@ class ImageChanger:
                 return await mark_rows_deleted(db, connection, is_chosen, due_in)
 
     def _try_change_alone(self, image_id: UUID, owner: str | None, change: Change) -> Steps[ChangedImage | None]:
-        """Makes the usual change, which concerns no other image and no job. Else it writes nothing and returns None."""
+        """Makes the usual change, which concerns no other image and no job. Else it writes nothing and returns None.
+
+        This is a generator of prepared statements, which `Database.run` executes as one transaction.
+        """
         locked = yield from self._steps.lock(image_id, owner, with_keys=change.may_concern_versions, new_key=change.key)
         if locked is None or (change.may_concern_versions and not locked.holds_keys):
             return None
@@ -101,7 +117,7 @@ class ImageChanger:
         try:
             changed = change.applied_to(image, locked.now)
         except InvalidParameter, PreconditionFailed:
-            return None  # a script that raises loses its connection
+            return None  # raising here would cost the connection, so `apply` raises it instead
         if changed is None:
             return ChangedImage(image, [], before=image)
         if must_follow(image, changed):
@@ -126,49 +142,59 @@ class ImageChanger:
         """Makes any change in the caller's transaction."""
         db = self._db
         image = locked.image
-        if (changed := change.applied_to(image, locked.now)) is None:
+        changed = change.applied_to(image, locked.now)
+        if changed is None:
             return ChangedImage(image, [], before=image)
-        is_move = changed.own_key != image.own_key
         if hidden_files.comes_back(image, changed):
             hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=None))
-        affected: list[Image] = []
-        replaced_id = None
-        new_key = changed.key
-        if new_key and new_key != image.key:
-            holder = await lock_holder(db, connection, image.owner, new_key)
-            if holder and holder.is_copy:
-                holder = await waiting_upload(connection, image.owner, new_key) or holder
-            if holder and change.replaces(holder):
-                key_moves.check_overwrite(changed, holder, uncovers=change.uncovers)
-                changed = change.succeeding(changed, holder)
-                replaced_id = holder.id
-            elif holder:
-                pinned = await is_pinned(connection, holder.id)
-                key_moves.check_arrival(
-                    changed, holder, is_move=is_move, is_pinned=pinned, is_readable=change.is_readable
-                )
-            if holder:
-                hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=holder.id))
-                affected += await give_way(db, connection, holder, changed)
-            else:
-                affected += await withdraw_failed(db, connection, image.owner, new_key, image.id)
-            changed = key_moves.succeeding(changed, holder)
+
+        changed, affected, replaced_id = await _take_new_key(db, connection, image, changed, change)
         if image.key and changed.key != image.key:
+            # Uploads that failed or came too early to replace the image must not get the key that it leaves.
             affected += await withdraw_losers(db, connection, image, image.key)
         affected += await _take_versions_along(db, connection, image, changed)
         stored = await follow(connection, self._steps.store(image, changed))
+
         queued = []
-        if must_follow(image, stored):
+        if must_follow(image, stored):  # the focus has moved, and some renditions are cropped around it
             edit = await queue_followers(db, connection, image.id, change.room, change.closed_marks)
             stored = edit.image
             queued = edit.all_queued
-        # A withdrawn replacement changes twice: it becomes an earlier version, and then follows the image.
+        # A withdrawn upload changes twice: it becomes an earlier version, and then moves with the image.
         latest = {each.id: each for each in affected}
         return ChangedImage(stored, list(latest.values()), before=image, replaced_id=replaced_id, queued=queued)
 
 
+async def _take_new_key(
+    db: Database, connection: AsyncConnection, image: Image, changed: Image, change: Change
+) -> _Arrival:
+    """Frees the key that the change gives the image, if any. Raises if the key's holder may not be displaced."""
+    key = changed.key
+    if not key or key == image.key:
+        return _Arrival(changed, [])
+
+    holder = await lock_holder(db, connection, image.owner, key)
+    if holder is None:
+        return _Arrival(changed, await withdraw_failed(db, connection, image.owner, key, image.id))
+    if holder.is_copy:  # an upload that is about to replace a source's copy counts as the holder
+        holder = await waiting_upload(connection, image.owner, key) or holder
+
+    replaced_id = None
+    if change.replaces(holder):
+        key_moves.check_overwrite(changed, holder, uncovers=change.uncovers)
+        changed = change.succeeding(changed, holder)
+        replaced_id = holder.id
+    else:
+        is_move = changed.own_key != image.own_key
+        pinned = await is_pinned(connection, holder.id)
+        key_moves.check_arrival(changed, holder, is_move=is_move, is_pinned=pinned, is_readable=change.is_readable)
+    hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, replaced_id=holder.id))
+    affected = await give_way(db, connection, holder, changed)
+    return _Arrival(key_moves.succeeding(changed, holder), affected, replaced_id)
+
+
 async def _take_versions_along(db: Database, connection: AsyncConnection, image: Image, changed: Image) -> list[Image]:
-    """Does to the image's earlier versions what is done to it, and returns those that have changed.
+    """Trashes, moves or restores the earlier versions with the image, and returns those that have changed.
 
     A move happens while they are in the trash, where they can be told from the versions of the new key's holder.
     """

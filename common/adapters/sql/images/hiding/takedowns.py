@@ -1,6 +1,10 @@
 """Takes a file down: records it among the hidden files, and then ends its images in batches.
 
-A batch takes the same few statements, however many images it has. locks.py has the order of locks.
+To *end* an image is to trash it. Only a plain copy is deleted instead: an image that was fetched from a source's
+origin, and that its owner hasn't pinned by working on it. An image's earlier versions and waiting replacements go to
+the trash with it (see key_followers.py).
+
+A batch takes the same few statements, however many images it has. ../locks.py has the order of locks.
 """
 
 from collections.abc import Sequence
@@ -9,7 +13,7 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Select, func, or_, select, tuple_, type_coerce, union, update
+from sqlalchemy import Select, func, or_, select, type_coerce, union, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.accounts.audit import write_entries
@@ -18,17 +22,18 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import inserting_invalidation, invalidation_row, write_invalidation
 from common.adapters.sql.images.changing.trashed_work import set_aside_work
 from common.adapters.sql.images.conversions import to_upload
+from common.adapters.sql.images.hiding.key_followers import lock_followers
 from common.adapters.sql.images.keys.closed_files import remember_closed
-from common.adapters.sql.images.listing.trash_and_versions import HAS_FORMER_KEY, WANTS_KEY, is_owned_by
+from common.adapters.sql.images.listing.trash_and_versions import HAS_FORMER_KEY, is_owned_by
 from common.adapters.sql.images.locks import LOCKING_KEYS, LOCKING_TAKEDOWNS, key_names, locking, selecting_keys
 from common.adapters.sql.images.rows import delete_locked, in_batches, read_images, telling_jobs
 from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IS_COPY, RENDITIONS
 from common.adapters.sql.jobs.states import OF_IMAGE
 from common.adapters.sql.sources.pins import IS_PINNED
 from common.domain.accounts.audit import Action, Auditor, PictureNames
-from common.domain.images import image_keys, key_moves
+from common.domain.images import key_moves
 from common.domain.images.hidden_files import HiddenFile
-from common.domain.images.image import Image, Upload
+from common.domain.images.image import Image
 from common.domain.images.key_state import TrashedVersion, key_fields
 
 _C = IMAGES.c
@@ -42,7 +47,7 @@ class Takedowns:
         self._db = db
 
     async def record(self, hidden_file: HiddenFile, auditor: Auditor | None) -> None:
-        """See `ImageStore.record_takedown`."""
+        """Records the takedown. From this commit on, no image of the file is public."""
         image_id = hidden_file.image_id
         async with self._db.transaction() as connection:
             has_changed = await self._merge(connection, replace(hidden_file, is_takedown=True))
@@ -57,21 +62,23 @@ class Takedowns:
                 await write_invalidation(self._db, connection, hidden_file.owner, image_id, [hidden_file.key])
 
     async def end_batch(self, hidden_file: HiddenFile, auditor: Auditor | None) -> list[Image]:
-        """See `ImageStore.end_taken_down`."""
+        """Ends a batch of the file's images, and returns them. Returns an empty list once all have ended."""
         while True:
             async with self._db.transaction() as connection:
                 image_ids = await _untrashed_images(connection, hidden_file)
                 if not image_ids:
                     return []
-                if images := await self._lock(connection, image_ids):
-                    ended = await self._end(connection, hidden_file, images)
-                    await self._invalidate(connection, hidden_file, ended)
-                    if auditor:
-                        await _audit(connection, auditor, ended)
-                    return ended
+                images = await self._lock(connection, image_ids)
+                if not images:
+                    continue  # they have changed since they were selected
+                ended = await self._end(connection, hidden_file, images)
+                await self._invalidate(connection, hidden_file, ended)
+                if auditor:
+                    await _audit(connection, auditor, ended)
+                return ended
 
     async def _merge(self, connection: AsyncConnection, hidden_file: HiddenFile) -> bool:
-        """Adds the record, or completes the one that the image has. Returns False if that lacked nothing."""
+        """Adds the record, or completes the one that the image has. Returns whether anything has changed."""
         adding = self._db.insert(HIDDEN_FILES).values(asdict(hidden_file))
         new = adding.excluded
         merged: dict[str, Any] = {
@@ -85,43 +92,54 @@ class Takedowns:
     async def _lock(self, connection: AsyncConnection, image_ids: Sequence[UUID]) -> list[Image]:
         """Locks the images with their keys, and returns those that are still outside the trash.
 
-        Returns none if one has got another key just now, because only a new transaction can lock that.
+        Returns an empty list if an image has got another key meanwhile. Keys must be locked before images, so the
+        caller has to begin a new transaction then.
         """
         if self._db.is_postgres:  # SQLite has one writer at a time
             keys = selecting_keys(_C.id.in_(image_ids))
             await connection.execute(LOCKING_TAKEDOWNS)
-            names = key_names((await connection.execute(keys)).mappings())
-            await connection.execute(LOCKING_KEYS, {"of_names": list(names)})
-            # First without a lock, so that it doesn't wait for an image that has left the locked keys.
+            locked_keys = await _read_key_names(connection, keys)
+            await connection.execute(LOCKING_KEYS, {"of_names": list(locked_keys)})
+            # First without locking the rows, so that it doesn't wait for an image that has left the locked keys.
             for reading in (keys, locking(keys)):
-                if not key_names((await connection.execute(reading)).mappings()) <= names:
+                present_keys = await _read_key_names(connection, reading)
+                if not present_keys.issubset(locked_keys):
                     return []
         return [image for image in await read_images(connection, image_ids) if not image.is_trashed]
 
     async def _end(self, connection: AsyncConnection, hidden_file: HiddenFile, images: Sequence[Image]) -> list[Image]:
-        """Trashes locked images with their followers. A copy without any of its owner's work is deleted instead."""
+        """Ends locked images. Returns them and their followers, with the image that the takedown names first."""
         is_plain_copy = _C.id.in_([image.id for image in images]) & IS_COPY & ~IS_PINNED
         plain_copies = (await connection.execute(select(IMAGES).where(is_plain_copy))).mappings().all()
         copy_ids = {row["id"] for row in plain_copies}
-        kept = [image for image in images if image.id not in copy_ids]
+        to_trash = [image for image in images if image.id not in copy_ids]
 
         ended: dict[UUID, Image] = {}
-        if kept:
-            holder_ids = await _lock_followers(connection, kept)
-            # The image that the takedown names doesn't come back with another one.
-            holder_ids.pop(hidden_file.image_id, None)
-            kept_ids = {image.id for image in kept}
-            kept += await read_images(connection, [each for each in holder_ids if each not in kept_ids])
-            ended |= {image.id: image for image in await self._trash(connection, kept, holder_ids)}
+        if to_trash:
+            trashed = await self._trash_with_followers(connection, hidden_file, to_trash)
+            ended |= {image.id: image for image in trashed}
         if plain_copies:
             deleted = await delete_locked(self._db, connection, plain_copies, timedelta(0))
             ended |= {each.image.id: each.image for each in deleted}
         return sorted(ended.values(), key=lambda image: image.id != hidden_file.image_id)
 
+    async def _trash_with_followers(
+        self, connection: AsyncConnection, hidden_file: HiddenFile, images: list[Image]
+    ) -> list[Image]:
+        holder_ids = await lock_followers(connection, images)
+        # Restoring another image must not bring back the image that the takedown names.
+        holder_ids.pop(hidden_file.image_id, None)
+        image_ids = {image.id for image in images}
+        followers = await read_images(connection, [each for each in holder_ids if each not in image_ids])
+        return await self._trash(connection, [*images, *followers], holder_ids)
+
     async def _trash(
         self, connection: AsyncConnection, images: Sequence[Image], holder_ids: dict[UUID, UUID]
     ) -> list[Image]:
-        """Trashes locked images, and returns them as they are afterwards. `holder_ids` says which go with another."""
+        """Trashes locked images, and returns them as they are afterwards.
+
+        `holder_ids` maps a follower's id to the id of the image with which it will be restored.
+        """
         db = self._db
         image_ids = [image.id for image in images]
         now = (await connection.execute(select(type_coerce(db.current_time(), UtcDateTime())))).scalar_one()
@@ -134,10 +152,14 @@ class Takedowns:
         return await read_images(connection, image_ids)
 
     async def _invalidate(self, connection: AsyncConnection, hidden_file: HiddenFile, ended: Sequence[Image]) -> None:
-        """Each event names the takedown, so that a repeat finds the tags of the copies that are gone."""
+        """Tells caches to drop the images. Each event names the takedown, so a repeat finds the deleted copies too."""
         of_takedown = {"row_id": hidden_file.image_id}
         rows = [invalidation_row(image.owner, image.id, [image.own_key]) | of_takedown for image in ended]
         await connection.execute(inserting_invalidation(self._db), rows)
+
+
+async def _read_key_names(connection: AsyncConnection, keys: Select[Any]) -> set[str]:
+    return key_names((await connection.execute(keys)).mappings())
 
 
 def _trashed_row(image: Image, now: datetime, holder_id: UUID | None) -> dict[str, Any]:
@@ -148,7 +170,7 @@ def _trashed_row(image: Image, now: datetime, holder_id: UUID | None) -> dict[st
 
 
 async def _audit(connection: AsyncConnection, auditor: Auditor, ended: Sequence[Image]) -> None:
-    """Writes an entry for each image, except for one that got it with its own record."""
+    """Writes an audit entry for each image, unless `record` has already written one for it."""
     recorded: set[UUID] = set()
     for batch in in_batches([image.id for image in ended]):
         recorded.update(await connection.scalars(select(_H.image_id).where(_H.image_id.in_(batch), _H.is_takedown)))
@@ -160,53 +182,19 @@ async def _audit(connection: AsyncConnection, auditor: Auditor, ended: Sequence[
     await write_entries(connection, entries)
 
 
-async def _lock_followers(connection: AsyncConnection, images: Sequence[Upload]) -> dict[UUID, UUID]:
-    """Locks the images' earlier versions and waiting replacements, and returns the image that each one follows."""
-    holders = {(image.owner, image.key): image.id for image in images if image.key}
-    with_versions = await _given_up_keys(connection, images) | holders
-    followers: dict[UUID, UUID] = {}
-    for is_indexed, column, leaders in (
-        (HAS_FORMER_KEY, _C.former_key, with_versions),
-        (WANTS_KEY, _C.wanted_key, holders),
-    ):
-        is_of_keys = column.in_([key for _, key in leaders]) & tuple_(_C.owner.concat(""), column).in_(list(leaders))
-        following = select(_C.id, _C.owner, column).where(is_indexed, is_of_keys, _C.trashed_at.is_(None), ~IS_COPY)
-        if leaders:
-            for row in (await connection.execute(locking(following))).mappings():
-                followers[row["id"]] = leaders[row["owner"], row[column.name]]
-    return followers
-
-
-async def _given_up_keys(connection: AsyncConnection, images: Sequence[Upload]) -> dict[tuple[str, str], UUID]:
-    """Returns the images whose key was removed, by owner and key. They keep their versions until another has it."""
-    image_ids = [image.id for image in images if image_keys.may_have_given_up_key(image)]
-    if not image_ids:
-        return {}
-    replaced = IMAGES.alias("replaced")
-    holder = IMAGES.alias("holder").c
-    key = replaced.c.former_key
-    holding = select(holder.id).where(
-        holder.key == key, holder.owner == _C.owner, ~holder.deleted, holder.copy_checked_at.is_(None)
-    )
-    found = select(_C.id, _C.owner, key).join_from(IMAGES, replaced, replaced.c.id == _C.replaces)
-    rows = await connection.execute(
-        found.where(_C.id.in_(image_ids), key.is_not(None), holding.scalar_subquery().is_(None))
-    )
-    return {(owner, former_key): image_id for image_id, owner, former_key in rows}
-
-
 async def _untrashed_images(connection: AsyncConnection, hidden_file: HiddenFile) -> Sequence[UUID]:
-    """Returns some of the images that the takedown has yet to end. Its own image comes first, and then keys' holders.
+    """Returns the next batch of images to end.
 
-    So an earlier version goes to the trash with its holder, and comes back with it.
+    The image that the takedown names comes first, and then images with a key. So an earlier version goes to the trash
+    as a follower, and is restored with the image that it follows.
     """
     untrashed = select(_C.id, _C.key).where(~_C.deleted, _C.trashed_at.is_(None))
     of_file = untrashed.where(_C.sha256 == hidden_file.sha256)
     kinds: list[Select[tuple[UUID, str]]] = [of_file.where(_C.owner == hidden_file.owner)]
-    if hidden_file.binds_all:
+    if hidden_file.binds_all:  # an admin's takedown covers the copies in every account
         kinds.append(of_file.where(IS_COPY))
     if hidden_file.key:
-        # Only uploads follow their holder by themselves.
+        # Copies that once had the key. Unlike uploads, they aren't trashed as followers.
         kinds.append(
             untrashed.where(HAS_FORMER_KEY, _C.former_key == hidden_file.key, is_owned_by(hidden_file.owner), IS_COPY)
         )

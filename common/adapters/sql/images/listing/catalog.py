@@ -25,8 +25,6 @@ from common.adapters.sql.images.listing.backlog_images import BACKLOG_STATUSES, 
 from common.adapters.sql.images.listing.folders import (
     Matches,
     bytes_under,
-    entries_in,
-    folders_in,
     ids_in_folder,
     matches,
 )
@@ -36,7 +34,9 @@ from common.adapters.sql.images.listing.rare_images import NEXT_IMAGES, are_few,
 from common.adapters.sql.images.listing.search import has_words, name_contains
 from common.adapters.sql.images.listing.search_index import SearchIndex
 from common.adapters.sql.images.listing.selection import candidate_ids
-from common.adapters.sql.images.listing.tags import is_any_rarer, stored_variants, tagged
+from common.adapters.sql.images.listing.subfolders import entries_in, folders_in
+from common.adapters.sql.images.listing.tag_variants import stored_variants
+from common.adapters.sql.images.listing.tags import is_any_rarer, tagged
 from common.adapters.sql.images.listing.taken import Condition, DatedPages, ids_taken, taken_conditions
 from common.adapters.sql.images.listing.trash_and_versions import IS_EARLIER, counted_tags, is_of, trash_page
 from common.adapters.sql.images.rows import read_images, whole_images

@@ -1,10 +1,15 @@
-"""The statements that find images by the beginning of their keys, and folders.
+"""The statements that find images by the beginning of their keys.
 
-They read the table `image_folders`.
+They read the table `image_folders`, which has a row for each folder above an image. The key `a/b/c.jpg` has these:
 
-Its primary key has each folder's images in order, so a page of a folder reads only what it returns. Its other index has
-all keys in order, which serves any other prefix: a page is then sorted from all keys that match. If many match, the
-page is first searched for among the next images of the folder that contains them all.
+    depth  folder  rest
+    0              a/b/c.jpg
+    1      a/      b/c.jpg
+    2      a/b/    c.jpg
+
+The primary key has each folder's images in a page's order, so a page of a folder reads only what it returns. Any other
+prefix, such as `a/b/c`, is found in the index of `rest` at depth 0, and all matches are then sorted. If there are many,
+the next images of the folder that contains them all are tried first.
 """
 
 from dataclasses import dataclass
@@ -12,7 +17,7 @@ from functools import cache
 from os.path import commonprefix
 from typing import Any
 
-from sqlalchemy import ColumnElement, Select, TextClause, bindparam, case, func, select, text
+from sqlalchemy import ColumnElement, Select, bindparam, case, func, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.listing.paging import Order, Paging, written_out
@@ -20,20 +25,19 @@ from common.adapters.sql.images.tables import FOLDERS, IMAGES
 from common.domain.images.label_checks import LONGEST_KEY
 
 _F = FOLDERS.c
-# As in migrations/versions/0022_folders.py: how many levels of folders have rows, and the owner of the rows for admins.
-_LEVELS = 8
+# As in migrations/versions/0022_folders.py: deeper folders have no rows.
+MAX_DEPTH = 8
+# Each row exists a second time with this owner, for an admin's list of all images.
 _EVERYBODY = ""
-# A text with this at its end is the first that follows the text.
-_LEAST = "\x01"
 # Up to this many keys are sorted at once.
 FEW_KEYS = 1000
 # How many of a folder's images are read before more keys than that are sorted.
 NEXT_IMAGES = 3000
 
+# `Matches.parameters` has the values for the parameters in these statements.
 _OF_OWNER = _F.owner == bindparam("folders_of")
 _IN_FOLDER = select(_F.image_id).where(_OF_OWNER, _F.depth == bindparam("depth"), _F.folder == bindparam("folder"))
-# At the top level, `rest` is the whole key.
-_MATCHING = select(_F.image_id).where(
+_WITH_PREFIX = select(_F.image_id).where(
     _OF_OWNER, _F.depth == written_out(0), _F.rest.between(bindparam("low"), bindparam("high"))
 )
 
@@ -42,7 +46,7 @@ _MATCHING = select(_F.image_id).where(
 class Matches:
     """The keys that begin with `prefix`.
 
-    Unless they are few, `folder` is the deepest folder with rows that contains them all.
+    `folder` is the deepest folder with rows that contains them all, or None if they are few enough to sort at once.
     """
 
     prefix: str
@@ -54,7 +58,7 @@ class Matches:
         folder = self.folder or ""
         rest = self.prefix[len(folder) :]
         in_folder = {"folder": folder, "depth": folder.count("/"), "rest_low": rest, "rest_high": last_with(rest)}
-        return self.paging.parameters | _range(self.paging.owner, self.prefix) | in_folder
+        return self.paging.parameters | prefix_parameters(self.paging.owner, self.prefix) | in_folder
 
     def statements(self, *, is_postgres: bool, is_filtered: bool) -> list[Select[Any]]:
         """Returns statements that select the images in order, to be tried in turn until one fills the page.
@@ -63,19 +67,23 @@ class Matches:
         """
         order = self.paging.order
         limit = None if is_filtered else self.paging.limit
-        if self.folder is not None and self.folder.startswith(self.prefix):
+        is_whole_folder = self.folder is not None and self.folder.startswith(self.prefix)
+        if is_whole_folder:
             return [_images_in_folder(order)]
         all_keys = _images_among(_all_keys(order), order, limit, is_postgres=is_postgres)
         if self.folder is None:
             return [all_keys]
-        return [_images_among(_next_in_folder(order, NEXT_IMAGES), order, limit, is_postgres=is_postgres), all_keys]
+        next_in_folder = _images_among(_next_in_folder(order, NEXT_IMAGES), order, limit, is_postgres=is_postgres)
+        return [next_in_folder, all_keys]
 
 
 async def matches(connection: AsyncConnection, prefix: str, paging: Paging) -> Matches:
+    """Finds out whether many keys begin with the prefix, and if so, which folder contains them."""
     if _folder_of(prefix) == prefix:
         return Matches(prefix=prefix, folder=prefix, paging=paging)
-    keys = (await connection.execute(_survey(FEW_KEYS), _range(paging.owner, prefix))).one()
-    if keys.one_more is None:
+    keys = (await connection.execute(_survey(FEW_KEYS), prefix_parameters(paging.owner, prefix))).one()
+    are_few = keys.one_more is None
+    if are_few:
         return Matches(prefix=prefix, folder=None, paging=paging)
     shared = commonprefix([keys.first, keys.last])  # noqa: RUF071 - keys are text, and no paths
     return Matches(prefix=prefix, folder=_folder_of(shared), paging=paging)
@@ -83,7 +91,8 @@ async def matches(connection: AsyncConnection, prefix: str, paging: Paging) -> M
 
 @cache  # building it takes longer than executing it
 def _survey(few: int) -> Select[Any]:
-    key = _MATCHING.with_only_columns(_F.rest).limit(written_out(1))
+    """Selects the first and the last key with the prefix, and the key that follows the first `few`."""
+    key = _WITH_PREFIX.with_only_columns(_F.rest).limit(written_out(1))
     return select(
         key.order_by(_F.rest).scalar_subquery().label("first"),
         key.order_by(_F.rest.desc()).scalar_subquery().label("last"),
@@ -103,11 +112,12 @@ def _images_in_folder(order: Order) -> Select[Any]:
 
 @cache
 def _all_keys(order: Order) -> Select[Any]:
-    return order.applied(_MATCHING, _F.image_id)
+    return order.applied(_WITH_PREFIX, _F.image_id)
 
 
 @cache
 def _next_in_folder(order: Order, count: int) -> Select[Any]:
+    """Selects the ids with the prefix among the folder's next `count` images."""
     rows = ids_in_folder(order).add_columns(_F.rest).limit(written_out(count)).subquery().c
     return (
         select(rows.image_id)
@@ -118,10 +128,7 @@ def _next_in_folder(order: Order, count: int) -> Select[Any]:
 
 @cache
 def _images_among(ids: Select[Any], order: Order, limit: int | None, *, is_postgres: bool) -> Select[Any]:
-    """Selects the images with the first `limit` of these ids.
-
-    Each database gets the form with which it stops at a full page.
-    """
+    """Selects the images with the first `limit` ids, in the form with which each database stops at a full page."""
     if limit is not None:
         ids = ids.limit(written_out(limit))
     if not is_postgres:
@@ -131,7 +138,7 @@ def _images_among(ids: Select[Any], order: Order, limit: int | None, *, is_postg
 
 
 def _is_image(image_id: ColumnElement[Any]) -> ColumnElement[bool]:
-    """No index has this expression, so neither database begins with the images and reads past all that don't match."""
+    """The join to `images`. No index has `coalesce`, so neither database begins with the images and reads them all."""
     return IMAGES.c.id == func.coalesce(image_id, image_id)
 
 
@@ -141,98 +148,23 @@ def ids_under(owner: str | None, prefix: str) -> Select[Any]:
         return _IN_FOLDER.params(
             folders_of=_EVERYBODY if owner is None else owner, depth=prefix.count("/"), folder=prefix
         )
-    return _MATCHING.params(_range(owner, prefix))
+    return _WITH_PREFIX.params(prefix_parameters(owner, prefix))
 
 
 async def bytes_under(connection: AsyncConnection, owner: str, prefix: str, at_least: int) -> int:
-    """See `Catalog.bytes_under`."""
+    """Sums the bytes of the originals whose keys begin with the prefix. A smaller one counts as `at_least`."""
     counted = case((IMAGES.c.size_bytes < at_least, at_least), else_=IMAGES.c.size_bytes)
-    summing = _MATCHING.with_only_columns(func.sum(counted)).join_from(FOLDERS, IMAGES, _is_image(_F.image_id))
-    return int(await connection.scalar(summing, _range(owner, prefix)) or 0)
-
-
-async def folders_in(
-    connection: AsyncConnection, owner: str | None, prefix: str, after: str | None, limit: int
-) -> list[str]:
-    """See `Catalog.folders`."""
-    depth = prefix.count("/") + 1
-    parameters = _range(owner, prefix) | {"depth": depth, "known": len(prefix), "max_folders": limit}
-    if after is not None:
-        parameters["low"] = after.removesuffix("/") + "0"
-    return list(await connection.scalars(_folders(connection.dialect.name, has_rows=depth <= _LEVELS), parameters))
-
-
-@cache
-def _folders(dialect: str, *, has_rows: bool) -> TextClause:
-    """Jumps from each folder to the next: `0` follows the slash, so `a0` is the first text after all keys in `a/`.
-
-    A level without rows of its own is found in the keys, and that reads past the level's plain files.
-    """
-    slash = _next_slash(dialect)
-    folder, column, level = (
-        ("folder", "folder", ":depth")
-        if has_rows
-        else (f"substr(rest, 1, :known + {slash})", "rest", f"0 AND {slash} > 0")
-    )
-    # Only constants are written into the text.
-    first_from = f"""(
-        SELECT {folder} FROM image_folders WHERE owner = :folders_of AND depth = {level} \
-AND {column} BETWEEN {{}} AND :high
-        ORDER BY {column} LIMIT 1
-    )""".format  # noqa: S608
-    return text(f"""
-        WITH RECURSIVE found (number, path) AS (
-            SELECT 1, {first_from(":low")}
-            UNION ALL
-            SELECT number + 1, {first_from("substr(path, 1, length(path) - 1) || '0'")}
-            FROM found WHERE path IS NOT NULL AND number < :max_folders
-        )
-        SELECT path FROM found WHERE path IS NOT NULL ORDER BY number
-    """)  # noqa: S608
-
-
-async def entries_in(
-    connection: AsyncConnection, owner: str | None, prefix: str, after: str | None, limit: int
-) -> list[str]:
-    """See `Catalog.folders`, with `with_keys`."""
-    low = f"{after[:-1]}0" if after and after.endswith("/") else (after or prefix) + _LEAST
-    parameters = _range(owner, prefix) | {"low": low, "least": _LEAST, "known": len(prefix), "max_entries": limit}
-    return list(await connection.scalars(_entries(connection.dialect.name), parameters))
-
-
-@cache
-def _entries(dialect: str) -> TextClause:
-    """Steps from a key to the next, and jumps over a folder's keys as `_folders` does."""
-    slash = _next_slash(dialect)
-    # Only constants are written into the text.
-    first_from = f"""(
-        SELECT CASE WHEN {slash} > 0 THEN substr(rest, 1, :known + {slash}) ELSE rest END
-        FROM image_folders WHERE owner = :folders_of AND depth = 0 AND rest BETWEEN {{}} AND :high
-        ORDER BY rest LIMIT 1
-    )""".format  # noqa: S608
-    past = """CASE substr(path, length(path))
-        WHEN '/' THEN substr(path, 1, length(path) - 1) || '0' ELSE path || :least END"""
-    return text(f"""
-        WITH RECURSIVE found (number, path) AS (
-            SELECT 1, {first_from(":low")}
-            UNION ALL
-            SELECT number + 1, {first_from(past)}
-            FROM found WHERE path IS NOT NULL AND number < :max_entries
-        )
-        SELECT path FROM found WHERE path IS NOT NULL ORDER BY number
-    """)  # noqa: S608
-
-
-def _next_slash(dialect: str) -> str:
-    return f"{'strpos' if dialect == 'postgresql' else 'instr'}(substr(rest, :known + 1), '/')"
+    summing = _WITH_PREFIX.with_only_columns(func.sum(counted)).join_from(FOLDERS, IMAGES, _is_image(_F.image_id))
+    return int(await connection.scalar(summing, prefix_parameters(owner, prefix)) or 0)
 
 
 def _folder_of(key: str) -> str:
     """Returns the deepest folder with rows that contains the key."""
-    return "".join(f"{name}/" for name in key.split("/", _LEVELS)[:-1])
+    return "".join(f"{name}/" for name in key.split("/", MAX_DEPTH)[:-1])
 
 
-def _range(owner: str | None, prefix: str) -> dict[str, Any]:
+def prefix_parameters(owner: str | None, prefix: str) -> dict[str, Any]:
+    """Returns the owner of the rows to read, and the first and last possible key with the prefix."""
     return {"folders_of": _EVERYBODY if owner is None else owner, "low": prefix, "high": last_with(prefix)}
 
 

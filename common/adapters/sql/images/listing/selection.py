@@ -8,7 +8,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.listing.folders import ids_under, last_with
 from common.adapters.sql.images.listing.paging import Order, written_out
-from common.adapters.sql.images.listing.tags import stored_variants
+from common.adapters.sql.images.listing.tag_variants import stored_variants
 from common.adapters.sql.images.listing.trash_and_versions import HAS_OTHER_KEY, other_key
 from common.adapters.sql.images.tables import IMAGES, TAGS
 from common.domain.images.image_selection import ImageSelection

@@ -1,7 +1,8 @@
 """The statements that filter and sort images by the time at which they were taken.
 
-Two partial indexes have the dated images in that order: `images_owner_taken`, and `images_taken` for admins. Another
-filter's index lacks the order, so all of its images are sorted.
+`taken_at` is ISO 8601 text, so it sorts by time. An image is *dated* if it has one. Two partial indexes have the dated
+images in that order: `images_owner_taken`, and `images_taken` for admins. The index of another filter, such as a tag,
+lacks the order, so all images that it finds must be sorted.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,19 +27,19 @@ Condition = ColumnElement[bool] | TextClause
 _C = IMAGES.c
 # The condition of both indexes.
 _IS_DATED = text("taken_at IS NOT NULL AND NOT deleted")
-# This follows every time, also as the end of a day.
+# This sorts after every character of a time, so "2024-05-01~" follows every time of that day.
 _LAST = "~"
 
 
 def taken_conditions(wanted: ListFilter) -> list[ColumnElement[bool]]:
-    """Returns the conditions for the wanted period, in a form that leads to no index."""
+    """Returns the conditions for the wanted period, in a form for which the database chooses no index."""
     if not (wanted.taken_from or wanted.taken_until):
         return []
     return [unindexed_value(_C.taken_at).between(*_period(wanted))]
 
 
 def ids_taken(wanted: ListFilter) -> Select[Any] | None:
-    """Selects the images of the wanted period. Returns None if the list has none."""
+    """Selects the images of the wanted period. Returns None if no period is wanted."""
     if not (wanted.taken_from or wanted.taken_until):
         return None
     first, last = _period(wanted)
@@ -50,7 +51,7 @@ class DatedPages:
     """Finds the dated images of a page, the latest first.
 
     Attributes:
-        before_taken: The time of the image `paging.before`.
+        before_taken: When the previous page's last image, `paging.before`, was taken.
     """
 
     wanted: ListFilter
@@ -67,19 +68,28 @@ class DatedPages:
     async def find(
         self, connection: AsyncConnection, conditions: Sequence[Condition], tag_variants: list[list[str]]
     ) -> Sequence[Row]:
-        """Reads through the index that promises the fewest rows."""
-        others = list(self._other_candidates(tag_variants))
-        if not others:
+        """Returns the page's rows, through the index that promises to read the fewest.
+
+        Args:
+            conditions: All filters of the list.
+            tag_variants: For each wanted tag, the spellings in which it is stored.
+        """
+        other_filters = list(self._ids_of_other_filters(tag_variants))
+        if not other_filters:
             return await self._rows(connection, self.in_order().where(*conditions))
 
-        in_order = self.in_order().with_only_columns(_C.id)
-        for ids in (*others, in_order):
+        # If a filter or the period has few images, sorting all of those is cheap.
+        of_period = self.in_order().with_only_columns(_C.id)
+        for ids in (*other_filters, of_period):
             if await are_few(connection, ids):
                 return await self._among(connection, ids, conditions)
-        rows = await self._among(connection, in_order.limit(written_out(NEXT_IMAGES)), conditions)
-        if len(rows) == self.paging.limit:
+
+        # Every filter has many images, so the period's next images probably fill the page.
+        rows = await self._among(connection, of_period.limit(written_out(NEXT_IMAGES)), conditions)
+        is_page_full = len(rows) == self.paging.limit
+        if is_page_full:
             return rows
-        return await self._among(connection, others[0], conditions)
+        return await self._among(connection, other_filters[0], conditions)
 
     async def sorted_rows(
         self, connection: AsyncConnection, is_candidate: Sequence[Condition], conditions: Sequence[Condition]
@@ -91,7 +101,10 @@ class DatedPages:
         dated = dated.where(taken_at.between(*_period(self.wanted)))
         if self.paging.before:
             dated = dated.where(tuple_(taken_at, _C.id) < (self.before_taken, self.paging.before))
-        found = dated.order_by(taken_at.desc(), _C.id.desc()).offset(written_out(0)).correlate(None).subquery("dated")
+        dated = dated.order_by(taken_at.desc(), _C.id.desc())
+        # The offset keeps the database from merging the two queries, which would check the conditions before sorting.
+        # Without `correlate(None)`, SQLAlchemy could take the subquery's `images` for those of the outer query.
+        found = dated.offset(written_out(0)).correlate(None).subquery("dated")
 
         query = select(IMAGES).join_from(found, IMAGES, _C.id == unindexed_value(found.c.id)).where(*conditions)
         return await self._rows(connection, query.order_by(found.c.taken_at.desc(), found.c.id.desc()))
@@ -105,7 +118,7 @@ class DatedPages:
         result = await connection.execute(query.limit(written_out(self.paging.limit)))
         return list(result.mappings())
 
-    def _other_candidates(self, tag_variants: list[list[str]]) -> Iterator[Select[Any]]:
+    def _ids_of_other_filters(self, tag_variants: list[list[str]]) -> Iterator[Select[Any]]:
         """Yields a query for the images of each other filter that has an index."""
         wanted = self.wanted
         if (rare := rare_ids(wanted)) is not None:
@@ -136,6 +149,7 @@ def _latest_first(owner: str | None, first: str, before: list[Any]) -> Select[An
         columns = [_C.owner, *columns]
         since = [owner, *since]
         before = [owner, *before]
+    # Each bound is compared with as many columns as it has values, such as (owner, taken_at) >= ('ann', '2024').
     is_since = tuple_(*columns[: len(since)]) >= tuple(since)
     is_before = tuple_(*columns[: len(before)]) < tuple(before)
     return select(IMAGES).where(_IS_DATED, is_since, is_before).order_by(*(column.desc() for column in columns))
