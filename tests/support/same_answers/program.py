@@ -1,6 +1,7 @@
 """The service's program, with a worker that takes one step for each order on the port ORDERS_PORT.
 
 It runs on the code that PYTHONPATH names. So it imports nothing of the tests, and uses only what both versions have.
+With SAME_POSTGRES_URL, its stores are on that database. All else stays in one process, so that orders keep control.
 """
 
 import asyncio
@@ -8,6 +9,10 @@ import math
 import os
 from contextlib import AsyncExitStack
 from functools import partial
+from importlib import import_module
+from pathlib import Path
+
+POOL_SIZE = 5
 
 
 class OrderedWorker:
@@ -58,15 +63,31 @@ class OrderedWorker:
         await self._holding.aclose()
 
 
+def use_postgres(url):
+    import common.wiring
+    from common.adapters.sql.connections import database
+
+    open_database = database.Database.__init__
+    common.wiring.database_url = lambda settings: url
+    # The one-process mode asks for one connection, which suits only SQLite.
+    database.Database.__init__ = lambda self, url, _, *others: open_database(self, url, POOL_SIZE, *others)
+
+
 def main():
-    import cli.one_process.service
+    import cli
     import worker.app
 
+    # Up to 2.1.0, the one-process mode's package had another name.
+    has_new_name = Path(cli.__file__).with_name("one_process").exists()
+    service = import_module("cli.one_process.service" if has_new_name else "cli.embedded.one_process")
+
     assert worker.app.__file__.startswith(os.environ["PYTHONPATH"].split(os.pathsep)[0]), worker.app.__file__
-    ordered = OrderedWorker(cli.one_process.service.create_app, worker.app.dispatch_due)
-    cli.one_process.service.create_app = ordered.keep_app
+    ordered = OrderedWorker(service.create_app, worker.app.dispatch_due)
+    service.create_app = ordered.keep_app
     worker.app.dispatch_due = ordered.keep_dispatch
     worker.app.consume = ordered.consume
+    if url := os.environ["SAME_POSTGRES_URL"]:
+        use_postgres(url)
     cli.start()
 
 

@@ -1,5 +1,6 @@
 """One version of the service, in which nothing happens unless a request or an order causes it."""
 
+import asyncio
 import json
 import os
 import socket
@@ -8,9 +9,11 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
+from cli.access.keys.add_api_key import add_api_key
+from common.domain.accounts.principal import Role
 from tests.support.polling import wait_until
-from tests.support.running.stack import OneServer, _store_key
-from tests.support.servers.databases import sqlite_database
+from tests.support.running.stack import OneServer
+from tests.support.servers.databases import opened, sqlite_database
 from tests.support.servers.sockets import free_port
 
 THIS_CODE = Path(__file__).parents[3]
@@ -29,19 +32,21 @@ def owner_of(seed: int) -> str:
 
 
 class Service(OneServer):
-    """`serve` from the folder `code`, with a source for each seed."""
+    """`serve` from the folder `code`, with a source for each seed. Without `postgres_url`, it runs on SQLite."""
 
-    def __init__(self, folder: Path, code: Path, seeds: Iterable[int]) -> None:
+    def __init__(self, folder: Path, code: Path, seeds: Iterable[int], postgres_url: str | None = None) -> None:
         self.origin = folder / "origin"
         self.origin.mkdir()
         (self.origin / "readme.txt").write_text("An empty folder would count as unavailable.")
         (folder / "data").mkdir()
-        sqlite_database(folder / "data")
+        sqlite_url = sqlite_database(folder / "data")
+        self._database_url = postgres_url or sqlite_url
         source = {"origin": str(self.origin), "public": True, "key_prefix": "shop/", "new_per_minute": 1_000_000}
         self._orders_port = free_port()
         environment = {
             "PYTHONPATH": os.pathsep.join([str(code), str(code / "client")]),
             "ORDERS_PORT": str(self._orders_port),
+            "SAME_POSTGRES_URL": postgres_url or "",
             "SOURCES": json.dumps({owner: source | {"owner": owner} for owner in map(owner_of, seeds)}),
             "LINK_KEYS": "5a" * 32,  # cache tags depend on it
             "RATE_LIMIT": "off",
@@ -73,8 +78,12 @@ class Service(OneServer):
 
     def token(self, user: str = "user") -> str:
         if user not in self._keys:
-            self._keys[user] = _store_key(self.folder / "data", user, "admin" if user == "admin" else "user")
+            self._keys[user] = asyncio.run(self._add_key(user))
         return self._keys[user]
+
+    async def _add_key(self, user: str) -> str:
+        async with opened(self._database_url) as stores:
+            return await add_api_key(stores.ports["api_keys"], user, user, Role("admin" if user == "admin" else "user"))
 
     def close(self) -> None:
         super().close()
