@@ -13,6 +13,7 @@ docs/operations/limits.md lists the limits that clients meet.
 
 import asyncio
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from functools import partial
 
 from common.config.settings import Settings
@@ -20,6 +21,7 @@ from common.domain.accounts.erasure import ErasingAccounts
 from common.domain.accounts.payer import Payer
 from common.domain.accounts.ticket import MAX_UPLOADS
 from common.observability.telemetry import RENDERS_SHED, UPLOADS_SHED
+from common.ports.store_slots import Pool, charge_to
 from gateway.admission import Demand, Limit, Losses, Meter, Shares, WorkBound
 from gateway.http.spool import BudgetedSpool, MemoryBudget
 
@@ -76,6 +78,15 @@ class GatewayLimits:
         """Lets in as many requests for new pictures as keep `count` render processes busy."""
         for limit in (self.renders, self.new_links):
             limit.set_min_work(CALLS_PER_PROCESS * count)
+
+    def paid_by(self, payer: Payer) -> AbstractContextManager[object]:
+        pools = {
+            Pool.SEARCHES: self.searches,
+            Pool.CHANGES: self.changes,
+            Pool.READS: self.reads,
+            Pool.TRANSFERS: self.transfers,
+        }
+        return charge_to(payer, pools)
 
     def spool(self, payer: Payer, expected_bytes: int | None) -> BudgetedSpool:
         """Returns a buffer for an uploaded file: in memory while the budget lasts, and otherwise on disk."""

@@ -37,7 +37,6 @@ from gateway.images.variant_files import VariantFiles
 from gateway.limits import GatewayLimits
 from gateway.links.find_picture import LinkedPictures
 from gateway.overview.read_overview import SharedOverview
-from gateway.paid_ports import paid_ports
 from gateway.playground.translate_url import UrlTranslator
 from gateway.previews.preview_image import Previews
 from gateway.sources.send_file import SourceFiles
@@ -110,10 +109,6 @@ class Gateway:
         transformer = Transformer(self.ports, self.limits, self.uploads, self.url_parser, self.sources, pictures)
         return CloudUploads(self.ports, self.limits, self.uploads, pictures, transformer)
 
-    def paid_ports(self, caller: Principal) -> Ports:
-        """Returns ports whose calls take the caller's slots."""
-        return paid_ports(self.ports, self.limits, caller.payer)
-
     async def image(self, caller: Principal, image_id: UUID) -> Image:
         """Returns the image.
 
@@ -126,7 +121,8 @@ class Gateway:
 
     async def whole_image(self, caller: Principal, image_id: UUID) -> Image:
         """The same, with all renditions."""
-        return await get_image(self.paid_ports(caller), caller, image_id)
+        with self.limits.paid_by(caller.payer):
+            return await get_image(self.ports, caller, image_id)
 
     async def _describe(self, event: Event) -> str:
         settings = self.settings

@@ -11,7 +11,6 @@ from common.errors import AccountErasing, NotMigrated, Unavailable, WrongConfigu
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
-from gateway.paid_ports import paid_ports
 
 
 @asynccontextmanager
@@ -56,7 +55,8 @@ async def admit_writer(ports: Ports, limits: WorkLimits, account: str) -> None:
     Raises AccountErasing. Only such an account costs a query, so that it can write as soon as its erasure is done.
     """
     if account in limits.erasing:
-        await read_erasures(paid_ports(ports, limits, Payer(account)), limits.erasing)
+        with limits.paid_by(Payer(account)):
+            await read_erasures(ports, limits.erasing)
         if account in limits.erasing:
             raise AccountErasing("This account is being erased, so it takes no changes. Try again when that is done.")
     if writer := WRITER.get():

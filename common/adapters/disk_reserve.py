@@ -12,6 +12,7 @@ from typing import Any
 
 from common.errors import Full, Unavailable
 from common.ports.blob_store import BlobStore, Bucket
+from common.ports.store_slots import SlottedStore, no_slot, transfers
 
 # For the database's log and new rows. No object may use it.
 RESERVE_BYTES = 32 * 1024 * 1024
@@ -25,7 +26,7 @@ _DETAIL = (
 )
 
 
-class ReservingBlobStore:
+class ReservingBlobStore(SlottedStore):
     """Wraps a BlobStore, and raises Full for an object that would use the disk's reserve.
 
     Uploads and a source's copies and variants are refused first. They also leave space for a copy of the database,
@@ -42,6 +43,7 @@ class ReservingBlobStore:
         self._allowance_bytes = 0
         self._measure_at = 0.0
 
+    @transfers
     async def put(
         self,
         bucket: Bucket,
@@ -56,15 +58,18 @@ class ReservingBlobStore:
         with self._space_for(size_bytes, is_accepted=bucket is Bucket.PROCESSED and durable):
             await self._blobs.put(bucket, key, source, content_type, durable=durable, owner_hash=owner_hash)
 
+    @transfers
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str, *, owner_hash: str = "") -> None:
         size_bytes = (await self._blobs.head(bucket, source_key, 1)).size_bytes if self._is_on_disk else 0
         with self._space_for(size_bytes, is_accepted=False):
             await self._blobs.copy(bucket, source_key, key, content_type, owner_hash=owner_hash)
 
+    @no_slot
     async def check(self) -> None:
         await self._blobs.check()
         self.check_free_space()
 
+    @no_slot
     def check_free_space(self) -> None:
         """Checks the disk's free space.
 

@@ -24,6 +24,7 @@ from common.domain.sign_of_life import (
 )
 from common.errors import BlobNotFound
 from common.ports.blob_store import CLAIM_BYTES, CLAIM_KEY, SIGN_BYTES, BlobStore, Bucket, sign_key
+from common.ports.store_slots import SlottedStore, transfers
 
 if TYPE_CHECKING:
     from common.adapters.sql.ownership import Ownership
@@ -42,7 +43,7 @@ class _Reading:
     hold: Hold | None
 
 
-class GuardedBlobStore:
+class GuardedBlobStore(SlottedStore):
     """Passes every call on, but deletes nothing while there is a `Hold`."""
 
     def __init__(
@@ -59,20 +60,24 @@ class GuardedBlobStore:
         self._may_delete = False
         self._followed: str | None = None
 
+    @transfers
     async def delete(self, bucket: Bucket, key: str) -> None:
         if key.startswith(_PROBES) or not await self.is_shared():
             await self._blobs.delete(bucket, key)
 
+    @transfers
     async def is_shared(self, *, refresh: bool = False) -> bool:
         # A clone asks each time, so that a claim needs no restart.
         if refresh or not self._may_delete:
             return await self.deletion_hold() is not None
         return False
 
+    @transfers
     async def deletion_hold(self) -> Hold | None:
         reading = await self._read()
         return reading.hold if reading else Hold.UNCLAIMED
 
+    @transfers
     async def renew_sign(self) -> Hold | None:
         reading = await self._read()
         if reading is None:

@@ -13,12 +13,13 @@ from common.domain.ids import uuid7
 from common.errors import BlobNotFound, StoreFault, Unavailable
 from common.observability.telemetry import log
 from common.ports.blob_store import BlobStore, Bucket
+from common.ports.store_slots import SlottedStore, no_slot, transfers
 
 # A write that hangs must not use up the time limit of a check.
 TRIAL_WAIT_SECONDS = 0.5
 
 
-class WatchedBlobStore:
+class WatchedBlobStore(SlottedStore):
     """Wraps a BlobStore, and remembers the buckets whose last write failed.
 
     `check` passes while reads work.
@@ -31,6 +32,7 @@ class WatchedBlobStore:
         # Like the keys of real objects, so the sweep removes a leftover.
         self._trial_keys = {Bucket.RAW: str(uuid7()), Bucket.PROCESSED: f"{uuid7()}/1"}
 
+    @transfers
     async def put(
         self,
         bucket: Bucket,
@@ -44,10 +46,12 @@ class WatchedBlobStore:
         with self._watching(bucket):
             await self._blobs.put(bucket, key, source, content_type, durable=durable, owner_hash=owner_hash)
 
+    @transfers
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str, *, owner_hash: str = "") -> None:
         with self._watching(bucket):
             await self._blobs.copy(bucket, source_key, key, content_type, owner_hash=owner_hash)
 
+    @no_slot
     async def check(self) -> None:
         try:
             await self._blobs.check()
@@ -63,9 +67,11 @@ class WatchedBlobStore:
             self._trial = asyncio.create_task(self._try_writes())
             await asyncio.wait([self._trial], timeout=TRIAL_WAIT_SECONDS)
 
+    @no_slot
     def write_fault(self) -> str | None:
         return "can't write to the object store" if self._failing else None
 
+    @no_slot
     async def finish_trial(self) -> None:
         if self._trial:
             await self._trial

@@ -151,6 +151,13 @@ class WorkLimits(Protocol):
     def erasing(self) -> ErasingAccounts:
         """The accounts whose writes, links and tickets aren't admitted at all."""
 
+    def paid_by(self, payer: Payer) -> AbstractContextManager[object]:
+        """Makes each of this task's calls to a store, within the `with` block, take one of the payer's slots.
+
+        Work that must not queue or be refused halfway, such as a change with its audit entry, holds one slot for all
+        its calls instead: `async with limits.changes.slot(payer)`.
+        """
+
     def spool(self, payer: Payer, expected_bytes: int | None) -> Spool:
         """Returns an empty spool within the process's memory budget.
 

@@ -104,7 +104,8 @@ def accounts_router() -> APIRouter:
 async def list_names(caller: Caller, gateway: InGateway, request: Request, ids: Ids, q: Beginning = None) -> Response:
     """Up to 100 people's names, either by `id` or by `q`. For admins."""
     require_json(request.headers)
-    found = await search_names(gateway.paid_ports(caller), caller, [*ids, *bracketed_items(request, "id")], q)
+    with gateway.limits.paid_by(caller.payer):
+        found = await search_names(gateway.ports, caller, [*ids, *bracketed_items(request, "id")], q)
     return json_response(NameList(items=[NameResource(id=subject, name=name) for subject, name in found.items()]))
 
 
@@ -125,7 +126,9 @@ async def account_page(
 async def read_account(caller: Caller, gateway: InGateway, account: Account, request: Request) -> Response:
     """One account, with `erasing` while it is being erased. After that, the response is `404`. For admins."""
     require_json(request.headers)
-    return _without_defaults(AccountResource(**asdict(await get_account(gateway.paid_ports(caller), caller, account))))
+    with gateway.limits.paid_by(caller.payer):
+        summary = await get_account(gateway.ports, caller, account)
+    return _without_defaults(AccountResource(**asdict(summary)))
 
 
 async def patch_account(caller: Caller, gateway: InGateway, account: Account, request: Request) -> Response:

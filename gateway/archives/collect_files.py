@@ -21,7 +21,6 @@ from common.runtime.overlap import results_ahead
 from gateway.archives.name_files import ArchiveNames, common_folder, folder_of, portable_name
 from gateway.images.fetch_content import PART_BYTES, Content, opened_in_parts, original_of, read_in_slots
 from gateway.images.list_images import list_images
-from gateway.paid_ports import paid_ports
 
 MAX_IMAGES = 10_000
 # How many images are read at once. Each may have kilobytes of metadata.
@@ -80,9 +79,9 @@ async def listed_ids(ports: Ports, limits: WorkLimits, principal: Principal, wan
     """
     ids: list[UUID] = []
     after = None
-    paid = paid_ports(ports, limits, principal.payer)
     while True:
-        page = await list_images(paid, principal, wanted, after=after, limit=BATCH)
+        with limits.paid_by(principal.payer):
+            page = await list_images(ports, principal, wanted, after=after, limit=BATCH)
         ids += [image.id for image in page.items]
         if len(ids) > MAX_IMAGES:
             raise TooLarge(f"One ZIP holds up to {MAX_IMAGES:,} images, and these are more. Download them in parts.")
@@ -110,10 +109,10 @@ async def find_archive(
     """
     found: list[_Found] = []
     wanted = sorted(set(ids))
-    paid = paid_ports(ports, limits, principal.payer)
     for start in range(0, len(wanted), BATCH):
         some = wanted[start : start + BATCH]
-        stored = {upload.id: (upload, at) for upload, at in await paid.catalog.uploads_by_id(some)}
+        with limits.paid_by(principal.payer):
+            stored = {upload.id: (upload, at) for upload, at in await ports.catalog.uploads_by_id(some)}
         for image_id in some:
             if image_id not in stored or not principal.may_see(stored[image_id][0].owner):
                 raise ImageNotFound(
@@ -211,11 +210,13 @@ class ArchiveReader:
 
     async def _read_part(self, raw_key: str, part: range, file_bytes: int) -> bytes:
         """Reads the part whole, so that no slot and no connection waits for the client."""
-        blobs = paid_ports(self._ports, self._limits, self._principal.payer).blobs
-        async with blobs.open(Bucket.RAW, raw_key, part if len(part) < file_bytes else None, PART_BYTES) as blob:
-            if blob.size_bytes != len(part):
-                raise FileLost
-            return b"".join([chunk async for chunk in blob.chunks])
+        with self._limits.paid_by(self._principal.payer):
+            async with self._ports.blobs.open(
+                Bucket.RAW, raw_key, part if len(part) < file_bytes else None, PART_BYTES
+            ) as blob:
+                if blob.size_bytes != len(part):
+                    raise FileLost
+                return b"".join([chunk async for chunk in blob.chunks])
 
     async def _read_copy(self, content: Content) -> AsyncGenerator[bytes]:
         transfers = self._limits.transfers

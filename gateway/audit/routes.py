@@ -73,6 +73,7 @@ async def list_audit_entries(
     only = audit_filter(account, actor, target, since, until, picture)
     query = AUDIT, account, actor, target, str(since), str(until), picture
     before = None if cursor is None else json_in(cursor, _POSITION, *query)
-    items, last = await list_entries(gateway.paid_ports(caller), only, before, limit)
+    with gateway.limits.paid_by(caller.payer):
+        items, last = await list_entries(gateway.ports, only, before, limit)
     next_cursor = cursor_of_text(_POSITION.dump_json(last).decode(), *query) if last else None
     return json_response(AuditPage(items=items, next_cursor=next_cursor))

@@ -15,7 +15,6 @@ from common.errors import QuotaExceeded, RateLimited, Unavailable
 from common.observability.telemetry import RATE_LIMITED, log
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
-from gateway.paid_ports import paid_ports
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import anonymous_errors, check_owners_rate
 
@@ -84,9 +83,10 @@ class AnonymousLimits:
         source = self._source
         size_bytes = max(size_bytes, MIN_COUNTED_BYTES)
         async with self._folder_locks[preset.folder]:
-            used = await paid_ports(self._ports, self._limits, self.payer).catalog.bytes_under(
-                source.owner, f"{source.key_prefix}{preset.folder}/", MIN_COUNTED_BYTES
-            )
+            with self._limits.paid_by(self.payer):
+                used = await self._ports.catalog.bytes_under(
+                    source.owner, f"{source.key_prefix}{preset.folder}/", MIN_COUNTED_BYTES
+                )
             if used + size_bytes > preset.max_bytes:
                 log.warning(
                     "upload preset is full; raise its max_bytes",

@@ -50,7 +50,6 @@ from gateway.http.list_names import json_list
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image
 from gateway.images.list_images import list_images
-from gateway.paid_ports import paid_ports
 from gateway.rate_limit import check_rate
 from gateway.sources.show_picture import SourcePictures
 
@@ -94,7 +93,7 @@ class CloudPictures:
     ) -> None:
         self._ports = ports
         self._limits = limits
-        self._paid = paid_ports(ports, limits, Payer(source.owner))
+        self._payer = Payer(source.owner)
         self._source_pictures = source_pictures
         self._presets_only = presets_only
         self.source = source
@@ -145,12 +144,12 @@ class CloudPictures:
     async def log_in(self, api_key: str, api_secret: str) -> None:
         """Admits a request with basic authentication. Raises Unauthorized and RateLimited."""
         check_login(self.cloud, api_key, api_secret)
-        await check_rate(self._ports, self._limits, Payer(self.source.owner))
+        await check_rate(self._ports, self._limits, self._payer)
 
     async def _admit_signed(self, fields: Fields, signed_names: Collection[str], required: Sequence[str]) -> None:
         """Admits a request with a signature, and checks that it has the required fields."""
         check_signature(self.cloud, fields, signed_names)
-        await check_rate(self._ports, self._limits, Payer(self.source.owner))
+        await check_rate(self._ports, self._limits, self._payer)
 
         fields.refuse_private_types()
         fields.refuse_native_window()
@@ -171,7 +170,8 @@ class CloudPictures:
         if key is None:
             return None
 
-        image = await self._paid.keys.by_key(self.source.owner, key)
+        with self._limits.paid_by(self._payer):
+            image = await self._ports.keys.by_key(self.source.owner, key)
         if image is None or image.is_copy:
             return None
         return image
@@ -197,7 +197,8 @@ class CloudPictures:
             tags=checked_tags([] if tag is None else [tag], "tag"),
             oldest_first=fields.text("direction").lower() in ("asc", "1"),
         )
-        page = await list_images(self._paid, self.principal, list_filter, after=after, limit=limit)
+        with self._limits.paid_by(self._payer):
+            page = await list_images(self._ports, self.principal, list_filter, after=after, limit=limit)
         return PicturePage([image for image in page.items if self._is_own_picture(image)], page.last)
 
     def _is_own_picture(self, image: Upload) -> bool:
@@ -253,7 +254,7 @@ class CloudPictures:
             if await self._change_picture(public_id, Change(trashed=True)):
                 self.drop_from_cache(public_id)
 
-            async with self._limits.searches.slot(Payer(self.source.owner)):
+            async with self._limits.searches.slot(self._payer):
                 versions = await self._ports.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=True)
             if not versions:
                 return existed
@@ -264,7 +265,7 @@ class CloudPictures:
 
     async def _delete_version(self, image_id: UUID) -> None:
         with suppress(ImageNotFound):
-            async with self._limits.changes.slot(Payer(self.source.owner)):
+            async with self._limits.changes.slot(self._payer):
                 await delete_image(self._ports, self.principal, image_id)
 
     # ---- Windows
@@ -331,7 +332,8 @@ class CloudPictures:
         An outage is only logged: the new picture is in place already, and these images remain as earlier versions.
         """
         try:
-            versions = await self._paid.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=False)
+            with self._limits.paid_by(self._payer):
+                versions = await self._ports.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=False)
             for version in versions:
                 if version.key_state == Superseded(key) and oldest_id <= version.id <= newest_id:
                     await self._trash_version(version.id)
@@ -374,7 +376,8 @@ class CloudPictures:
         raise Unavailable("database", "a picture keeps changing", "The picture keeps changing. Try again.")
 
     async def _read_image(self, image_id: UUID) -> Image | None:
-        return await self._paid.images.get(image_id)
+        with self._limits.paid_by(self._payer):
+            return await self._ports.images.get(image_id)
 
 
 def uncovering_refusal(public_id: str) -> BadRequest:

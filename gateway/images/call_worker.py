@@ -37,7 +37,6 @@ from gateway.images.add_rendition import RenditionPolicy, expected_bytes_of
 from gateway.images.check_watermarks import check_marks, sizes_of
 from gateway.images.copy_files import keep_original, located_original
 from gateway.images.passed_call import PassedCall
-from gateway.paid_ports import paid_ports
 
 _VALIDATION = parse(Check.processing)
 
@@ -120,7 +119,8 @@ async def render_on_worker(
     """
     marks: list[Viewed] = []
     if steps.marks:
-        marks = await check_marks(paid_ports(ports, limits, call.payer), image.owner, [steps], operators_marks)
+        with limits.paid_by(call.payer):
+            marks = await check_marks(ports, image.owner, [steps], operators_marks)
     if policy:
         await _admit(ports, call, image, steps, policy, marks)
 

@@ -20,7 +20,6 @@ from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import WorkerCall, read_on_worker
 from gateway.images.check_watermarks import closed_marks
 from gateway.images.copy_files import keep_original, needs_decode_check
-from gateway.paid_ports import paid_ports
 
 if TYPE_CHECKING:
     from common.adapters.sql.images.changing.changes import ChangedImage
@@ -45,7 +44,8 @@ async def change_image(
     do.
     """
     if crops and "focus" in change.labels:
-        change = await _with_rules_for_crops(paid_ports(ports, limits, principal.payer), found, change, crops)
+        with limits.paid_by(principal.payer):
+            change = await _with_rules_for_crops(ports, found, change, crops)
     changed = await _change(ports, limits, principal, found, change)
     if crops:
         await asyncio.gather(*(publish(ports, job, crops.stale_after) for job in changed.queued))

@@ -21,7 +21,6 @@ from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image
-from gateway.paid_ports import paid_ports
 
 # Each takes a transaction and some requests to the object store, and a call should end within seconds.
 # Earlier versions and waiting replacements count too.
@@ -72,8 +71,8 @@ class SelectionDeleter:
 
         Raises Unavailable. What was done until then stays done.
         """
-        paid = paid_ports(self.ports, self.limits, self.caller.payer)
-        image_ids = await paid.catalog.candidate_ids(self.selection, before=before, limit=MAX_IMAGES)
+        with self.limits.paid_by(self.caller.payer):
+            image_ids = await self.ports.catalog.candidate_ids(self.selection, before=before, limit=MAX_IMAGES)
         images = 0
         for image_id in image_ids:
             # Read only now, because it may have been changed, or have gone with another image.

@@ -37,7 +37,6 @@ from common.ports.work_limits import Slots, WorkLimits
 from common.usecases.fetch_file import stored_sha256
 from gateway.images.copy_files import opened_in_folder, prepare_download
 from gateway.images.get_image import get_current_image, get_image
-from gateway.paid_ports import paid_ports
 
 # How much to ask the object store for at a time. It fits into a socket's send buffer, which on most Linux machines
 # holds 416 KiB (twice net.core.wmem_max).
@@ -130,7 +129,8 @@ async def reread_rendition(
 
     Raises ImageNotFound.
     """
-    found = await paid_ports(ports, limits, caller.payer).images.job(rendition.id)
+    with limits.paid_by(caller.payer):
+        found = await ports.images.job(rendition.id)
     return found.rendition if found else await reread_by_name(ports, limits, caller, rendition.image_id, name)
 
 
@@ -141,7 +141,8 @@ async def reread_by_name(
 
     It reads the database, because a rendition that is made again may pass its name to a new one. Raises ImageNotFound.
     """
-    image = await get_current_image(paid_ports(ports, limits, caller.payer), caller, image_id)
+    with limits.paid_by(caller.payer):
+        image = await get_current_image(ports, caller, image_id)
     rendition = first_of(image) if name is None else image.named().get(name)
     if rendition is None:
         raise NoSuchRendition

@@ -17,8 +17,7 @@ from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_READS, WAITS, log
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
-from gateway.paid_ports import one_slot
-from gateway.port_slots import Pool
+from common.ports.store_slots import reads
 
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
 # A notification may get lost, so a waiting reader also polls at this interval.
@@ -28,6 +27,7 @@ _NOT_CACHED = 0
 # A client can wait for an image, or for one of its renditions.
 
 
+@reads  # one slot for all of it, because a second wait could outdate the image before it is cached
 async def get_image(
     ports: Ports, principal: Principal, image_id: UUID, is_enough: Callable[[Image], bool] = lambda _: True
 ) -> Image:
@@ -41,22 +41,20 @@ async def get_image(
     Raises:
         ImageNotFound: There is no such image, or the caller may not see it.
     """
-    # A second wait for a slot could outdate the image before it is cached.
-    async with one_slot(ports, Pool.READS):
-        cached = await _read_cache(ports, image_id)
-        if cached is not None and principal.may_see(cached.owner) and not cached.deleted and is_enough(cached):
-            return cached
+    cached = await _read_cache(ports, image_id)
+    if cached is not None and principal.may_see(cached.owner) and not cached.deleted and is_enough(cached):
+        return cached
 
-        started = time.monotonic()
-        image = await ports.images.get(image_id)
-        if image is None or not principal.may_see(image.owner):
-            raise ImageNotFound
+    started = time.monotonic()
+    image = await ports.images.get(image_id)
+    if image is None or not principal.may_see(image.owner):
+        raise ImageNotFound
 
-        # During a slow query, a newer version may have been cached and have expired. Ours would pass for the newest.
-        was_quick = time.monotonic() - started < CACHED_SECONDS / 2
-        if was_quick:
-            await _write_cache(ports, image)
-        return image
+    # During a slow query, a newer version may have been cached and have expired. Ours would pass for the newest.
+    was_quick = time.monotonic() - started < CACHED_SECONDS / 2
+    if was_quick:
+        await _write_cache(ports, image)
+    return image
 
 
 async def get_current_image(ports: Ports, principal: Principal, image_id: UUID) -> Image:

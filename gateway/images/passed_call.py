@@ -8,7 +8,6 @@ from common.domain.jobs.report import GONE_AFTER
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
-from gateway.paid_ports import paid_ports
 
 # Together with GONE_AFTER, this is less than a visitor waits for a picture.
 CHECK_SECONDS = 1.0
@@ -66,7 +65,8 @@ class PassedCall:
         """Returns the abilities of each live, fit worker, or None if the database doesn't tell them soon."""
         try:
             async with asyncio.timeout(READ_SECONDS):
-                reports = await paid_ports(self._ports, self._limits, self._payer).reports.live_reports(GONE_AFTER)
+                with self._limits.paid_by(self._payer):
+                    reports = await self._ports.reports.live_reports(GONE_AFTER)
         except Unavailable, TimeoutError:
             return None
         return {each.abilities for each in reports if not each.why_unfit}

@@ -26,7 +26,6 @@ from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
 from gateway.images.fetch_content import processing_failed
 from gateway.images.get_image import POLL_SECONDS
 from gateway.images.remake_rendition import repair_result
-from gateway.paid_ports import paid_ports
 
 REMEMBERED_LOSSES = 10_000
 # A request may first meet a replaced result in a cache, and then a lost one.
@@ -149,5 +148,6 @@ class ResultRepairs:
 
     async def _rendition_of(self, loss: Loss) -> Rendition | None:
         """Returns None if the object was deleted or replaced, which is no loss."""
-        job = await paid_ports(self._ports, self._limits, loss.payer).images.job(loss.rendition_id)
+        with self._limits.paid_by(loss.payer):
+            job = await self._ports.images.job(loss.rendition_id)
         return job.rendition if job and job.rendition.result and job.rendition.result.key == loss.key else None

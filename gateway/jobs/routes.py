@@ -98,7 +98,8 @@ async def job_page(
     require_json(request.headers)
     check_may_list(caller)
     start = None if cursor is None else job_in(cursor, JOBS, state, owner)
-    items, following = await list_jobs(gateway.paid_ports(caller), state, owner, start, limit)
+    with gateway.limits.paid_by(caller.payer):
+        items, following = await list_jobs(gateway.ports, state, owner, start, limit)
     return json_response(
         JobPage(items=items, next_cursor=cursor_of_job(following, JOBS, state, owner) if following else None)
     )

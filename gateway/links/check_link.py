@@ -34,7 +34,6 @@ from gateway.images.add_rendition import (
 from gateway.images.check_watermarks import keep_marks
 from gateway.images.copy_files import keep_original
 from gateway.images.get_image import image_id_of
-from gateway.paid_ports import paid_ports
 
 
 def steps_of_link(image: Image, processing: str) -> str:
@@ -72,10 +71,10 @@ async def check_link(
     check_models(steps, policy)
     expected_bytes_of(image, steps, policy)
     if steps.marks:
-        paid = paid_ports(ports, limits, caller.payer)
-        made = await paid.renditions.rendition(image.id, steps.canonical)
-        if made is None or made.result is None:
-            await check_with_marks(paid, image, steps, policy)
+        with limits.paid_by(caller.payer):
+            made = await ports.renditions.rendition(image.id, steps.canonical)
+            if made is None or made.result is None:
+                await check_with_marks(ports, image, steps, policy)
         async with limits.changes.slot(caller.payer):
             await keep_marks(ports, image.owner, [steps])
     if image.copy:

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from common.domain.accounts.payer import ANY_VISITOR, Party, Payer
@@ -38,7 +39,9 @@ from gateway.images.add_rendition import RenditionPolicy, add_rendition, further
 from gateway.images.copy_files import keep_original
 from gateway.links.auto_format import Choice, is_photo, link_choices
 from gateway.links.retry_picture import retry_picture
-from gateway.paid_ports import paid_ports
+
+if TYPE_CHECKING:
+    from common.adapters.sql.images.pictures.renditions import LinkedRendition
 
 CACHE_BYTES = 64 * 1024 * 1024
 UPLOAD_CACHE_BYTES = CACHE_BYTES // 4
@@ -92,7 +95,6 @@ class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
         self._ports = ports
         self._limits = limits
-        self._paid = paid_ports(ports, limits, ANY_VISITOR)
         self._policy = policy
         self._stopping = stopping
         self._cache: Cache[Key, LinkedPicture] = Cache(CACHE_BYTES, CACHED_SECONDS, LinkedPicture.size_bytes)
@@ -235,14 +237,13 @@ class LinkedPictures:
             steps = (
                 parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
             )
-        find = partial(self._paid.renditions.linked, image_id)
-        linked = await find(steps.canonical)
+        linked = await self._linked(image_id, steps)
         if linked is None:  # a picture that is beyond the limits is stored under smaller steps
             upload = await self._upload(image_id)
             possible_steps = shrink_unless_exact(steps, upload, self._policy)
             if possible_steps != steps:
                 steps = possible_steps
-                linked = await find(steps.canonical)
+                linked = await self._linked(image_id, steps)
         if linked is None and stale:
             # The picture gave way. Choose its steps afresh, as a gateway does that never saw it.
             self._cache.discard(key)
@@ -290,13 +291,17 @@ class LinkedPictures:
             return picture
         if known and known.body and known.rendition.result == result:
             return replace(picture, body=known.body)
-        blobs = paid_ports(self._ports, self._limits, Payer(rendition.owner, Party.VISITORS)).blobs
+        blobs = self._ports.blobs
         read = partial(blobs.read, Bucket.PROCESSED, result.key, result.size_bytes + 1)
-        with suppress(BlobNotFound, Unreadable):
+        with suppress(BlobNotFound, Unreadable), self._limits.paid_by(Payer(rendition.owner, Party.VISITORS)):
             body = await read_object(blobs, Bucket.PROCESSED, read)
             if hashlib.sha256(body).hexdigest() == result.sha256:
                 return replace(picture, body=body)
         return replace(picture, is_lost=True)
+
+    async def _linked(self, image_id: UUID, steps: Processing) -> LinkedRendition | None:
+        with self._limits.paid_by(ANY_VISITOR):
+            return await self._ports.renditions.linked(image_id, steps.canonical)
 
     async def _upload(self, image_id: UUID) -> Viewed:
         return self._uploads.get(image_id) or await self._upload_queries.run(image_id)
@@ -306,7 +311,8 @@ class LinkedPictures:
         return await self._uploads.load(image_id, partial(self._query_upload, image_id), changes)
 
     async def _query_upload(self, image_id: UUID) -> Viewed:
-        viewed = await self._paid.images.viewed(image_id)
+        with self._limits.paid_by(ANY_VISITOR):
+            viewed = await self._ports.images.viewed(image_id)
         if viewed is None:
             raise ImageNotFound
         _check_anybody_may_see(viewed.standing)
@@ -314,7 +320,8 @@ class LinkedPictures:
 
     async def _choose(self, image_id: UUID, choice: Choice) -> Processing:
         if choice.legacy:
-            stored = await self._paid.renditions.rendition(image_id, choice.legacy.canonical)
+            with self._limits.paid_by(ANY_VISITOR):
+                stored = await self._ports.renditions.rendition(image_id, choice.legacy.canonical)
             if stored and stored.is_legacy and not stored.failure:
                 return choice.legacy
         if choice.for_photo is None:

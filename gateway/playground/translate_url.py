@@ -27,7 +27,6 @@ from gateway.dialects.url_parser import IMGPROXY, PREFIXES, ParsedRequest, UrlPa
 from gateway.images.add_rendition import RenditionPolicy, check_with_marks
 from gateway.images.get_image import get_image
 from gateway.links.check_link import verify_link
-from gateway.paid_ports import paid_ports
 from gateway.playground.source_urls import TargetPicture, find_url, locations_of
 from gateway.sources.choose_processing import choose_processing
 from gateway.sources.show_picture import SourcePictures
@@ -107,7 +106,8 @@ class UrlTranslator:
         processing, picks_format = link.parse_link_steps(text)
         upload = Viewed.for_owner(image)
         checkable = link.processing_to_check(processing, picks_format=picks_format)
-        await check_with_marks(paid_ports(self._ports, self._limits, caller.payer), upload, checkable, self._policy)
+        with self._limits.paid_by(caller.payer):
+            await check_with_marks(self._ports, upload, checkable, self._policy)
 
         locations = locations_of(parser, upload)
         if not locations:
@@ -124,8 +124,8 @@ class UrlTranslator:
 
     async def _read_link(self, caller: Principal, parser: UrlParser, path: str) -> Translation:
         verified = verify_link(parser.link_keys, unquote(path))
-        paid = paid_ports(self._ports, self._limits, caller.payer)
-        await get_image(paid, caller, verified.image_id)  # raises ImageNotFound for another's image
+        with self._limits.paid_by(caller.payer):
+            await get_image(self._ports, caller, verified.image_id)  # raises ImageNotFound for another's image
         return Translation(verified.image_id, link.link_steps_text(verified.steps, picks_format=verified.picks_format))
 
     async def _processing_of(self, request: ParsedRequest, upload: Viewed, marks: tuple[Viewed, ...]) -> Processing:

@@ -43,7 +43,6 @@ from common.ports.work_limits import WorkLimits
 from gateway.images.copy_files import announce_discarded
 from gateway.images.get_image import wait_until_final
 from gateway.images.new_files import NEW_FILES, NewFile, NewFiles
-from gateway.paid_ports import paid_ports
 from gateway.sources.commit_copy import commit_new_copy
 from gateway.sources.download_file import Download, Downloader
 from gateway.sources.firewalls import Firewalls
@@ -234,8 +233,8 @@ class CopyFetcher:
     async def _store_again(self, path: SourcePath, copy: Original, content: bytes | Path) -> None:
         """Repairs a copy's stored file. A folder's copy has one only if a link or the like has pinned the copy."""
         if not path.source.is_folder or await self._ports.keys.is_pinned(copy.id):
-            paid = paid_ports(self._ports, self._limits, Payer(path.source.owner, Party.FETCHES))
-            await paid.blobs.put(Bucket.RAW, copy.raw_key, content, copy.content_type)
+            with self._limits.paid_by(Payer(path.source.owner, Party.FETCHES)):
+                await self._ports.blobs.put(Bucket.RAW, copy.raw_key, content, copy.content_type)
 
     async def _wait_for_check(self, replacement: Image) -> None:
         """Returns when the replacement has the key, or is deleted because it can't be decoded.

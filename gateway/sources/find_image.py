@@ -344,7 +344,7 @@ class PathImages:
     async def _with_standing(self, copy: Upload) -> Viewed | None:
         """Returns a copy that a fetch has just committed, or None if it is gone by now."""
         if copy.names:
-            async with self._limits.reads.slot(ANY_VISITOR):
+            with self._limits.paid_by(ANY_VISITOR):
                 return await self._ports.images.viewed(copy.id)
         # The commit has checked that the file isn't refused, and only a name can make a copy hide something.
         return Viewed.of(copy, Standing.of(copy, bindings=(), is_refused=False))

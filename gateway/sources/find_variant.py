@@ -12,7 +12,6 @@ import time
 from collections.abc import Collection
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import NamedTuple
 from uuid import UUID
 
@@ -38,7 +37,6 @@ from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_cli
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.new_files import NewFile
-from gateway.paid_ports import paid_ports
 from gateway.sources.editions import edition_of
 from gateway.sources.eviction import SourceStorage
 from gateway.sources.file_facts import FileFacts
@@ -121,7 +119,6 @@ class Variants:
     ) -> None:
         self._ports = ports
         self._limits = limits
-        self._paid_by = partial(paid_ports, ports, limits)
         self._policy = policy
         self._stopping = stopping
         self._memory: Cache[VariantId, Variant] = Cache(CACHE_BYTES, CACHED_SECONDS, _bytes_in_memory)
@@ -234,11 +231,11 @@ class Variants:
             return None  # the variant's bytes may differ from those of a rendition with the same processing
         if request.upload.content_type == Format.SVG:
             return None  # a stored rendition of an SVG may be drawn wrongly, or still have its metadata
-        paid = self._paid_by(request.visitor.payer)
-        rendition = await paid.renditions.rendition(request.upload.id, request.steps.canonical)
-        if rendition is None:
-            return None
-        return await read_rendition(paid, rendition)
+        with self._limits.paid_by(request.visitor.payer):
+            rendition = await self._ports.renditions.rendition(request.upload.id, request.steps.canonical)
+            if rendition is None:
+                return None
+            return await read_rendition(self._ports, rendition)
 
     # Rendering
 
@@ -334,7 +331,8 @@ class Variants:
         A watermark that is fetched again gets a new id, which would outdate every variant that draws it.
         """
         for mark_id in mark_ids:
-            await self._paid_by(visitor.payer).keys.mark_linked(mark_id)
+            with self._limits.paid_by(visitor.payer):
+                await self._ports.keys.mark_linked(mark_id)
 
     # Storing
 

@@ -8,7 +8,6 @@ A source or an upload may hide parts of a picture, such as faces. Using it as a 
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from functools import partial
 from uuid import UUID
 
 from common.domain.accounts.payer import ANY_VISITOR
@@ -26,7 +25,6 @@ from common.usecases.fetch_file import find_mark
 from gateway.dialects.hidden_in_marks import check_mark_at_path, check_mark_by_id
 from gateway.dialects.parsed_request import ParsedRequest
 from gateway.dialects.protections import covers_of
-from gateway.paid_ports import paid_ports
 from gateway.sources.find_image import PathImages
 from gateway.sources.opt_in_formats import check_format_enabled, refusal_for
 from gateway.sources.records import PathImage, Records
@@ -48,7 +46,7 @@ class Watermarks:
         self._sources_that_hide = [each for each in sources if covers_of(each)]
         self._by_id: Cache[UUID, Viewed] = Cache(MAX_CACHED_MARKS, CACHED_SECONDS)
         self._ports = ports
-        self._paid_by = partial(paid_ports, ports, limits)
+        self._limits = limits
         self._records = records
         self._images = images
 
@@ -111,7 +109,8 @@ class Watermarks:
         """Returns any owner's image. It stays in memory only until it changes, because its key or its steps may."""
 
         async def read() -> Viewed:
-            image = await self._paid_by(visitor.payer).images.viewed(mark_id)
+            with self._limits.paid_by(visitor.payer):
+                image = await self._ports.images.viewed(mark_id)
             if image is None:
                 raise ImageNotFound
             return image
@@ -127,7 +126,8 @@ class Watermarks:
         content_type = self._records.image(mark_id).content_type
         if content_type is not None:
             return content_type
-        mark = loaded or await find_mark(self._paid_by(visitor.payer), visitor.source.owner, mark_id)
+        with self._limits.paid_by(visitor.payer):
+            mark = loaded or await find_mark(self._ports, visitor.source.owner, mark_id)
         if mark is None:
             return None  # this isn't remembered, because another owner's source may find the image
         with self._records.changing_image(mark_id) as record:
@@ -149,9 +149,9 @@ class Watermarks:
         mark = last_mark.upload
         if mark.copy is None or mark.copy.purged_at:
             return False
-        paid = self._paid_by(ANY_VISITOR)
-        current = await find_mark(paid, mark.owner, mark.id)
-        path_states = [await paid.paths.look_up(mark.owner, each.key) for each in {path, last_mark.path}]
+        with self._limits.paid_by(ANY_VISITOR):
+            current = await find_mark(self._ports, mark.owner, mark.id)
+            path_states = [await self._ports.paths.look_up(mark.owner, each.key) for each in {path, last_mark.path}]
         # A copy whose file the origin has lost is retired. A copy that the owner has deleted is gone.
         if current is None or current.copy is None or not current.copy.is_hidden:
             return False

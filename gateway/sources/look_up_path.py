@@ -87,7 +87,7 @@ class PathLookups:
 
     async def refused_hashes(self, path: SourcePath, size_bytes: int | None, payer: Payer) -> set[str]:
         """Does what `PathStore.refused_hashes` does."""
-        async with self._limits.reads.slot(payer):
+        with self._limits.paid_by(payer):
             return await self._ports.paths.refused_hashes(path.source.owner, path.key, size_bytes)
 
     def needs_revalidation(self, path: SourcePath, upload: Viewed, version: str) -> bool:

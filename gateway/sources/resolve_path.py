@@ -20,7 +20,6 @@ from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
-from gateway.paid_ports import paid_ports
 from gateway.sources.records import Records, with_version
 
 # How long to remember that a path has no symbolic link. The target of a link is only remembered for CACHED_SECONDS,
@@ -44,7 +43,8 @@ class PathResolver:
     """Finds the files that paths mean, and remembers their targets in the records."""
 
     def __init__(self, ports: Ports, limits: WorkLimits, records: Records) -> None:
-        self._ports = paid_ports(ports, limits, ANY_VISITOR)
+        self._ports = ports
+        self._limits = limits
         self._records = records
 
     def is_unambiguous(self, requested: SourcePath, version: str) -> bool:
@@ -119,7 +119,8 @@ class PathResolver:
         return requested.path if state.purged_at else target
 
     async def _state_of(self, path: SourcePath) -> PathState:
-        return await self._ports.paths.look_up(path.source.owner, path.key)
+        with self._limits.paid_by(ANY_VISITOR):
+            return await self._ports.paths.look_up(path.source.owner, path.key)
 
 
 def _takes_precedence(state: PathState) -> bool:

@@ -17,7 +17,6 @@ from common.ports.blob_store import Bucket
 from common.ports.work_limits import WorkLimits
 from common.usecases.finish_deletion import is_deleted
 from gateway.images.new_files import NewFile
-from gateway.paid_ports import paid_ports
 
 # The pauses before the further attempts to store a file. The file stays in memory meanwhile.
 STORE_AGAIN_SECONDS: tuple[float, ...] = (3, 27)
@@ -68,6 +67,7 @@ class CopyStorer:
             is_stored = await file.storing
 
         with suppress(Unavailable):  # the sweep removes an object without a row
-            is_gone = await is_deleted(paid_ports(self._ports, self._limits, Payer(copy.owner, Party.FETCHES)), copy.id)
+            with self._limits.paid_by(Payer(copy.owner, Party.FETCHES)):
+                is_gone = await is_deleted(self._ports, copy.id)
             if is_gone:
                 await self._ports.blobs.delete(Bucket.RAW, copy.raw_key)

@@ -88,7 +88,8 @@ def takedowns_router() -> APIRouter:
 
 async def take_image_down(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """Trash the image and all others of its file, and keep that file out of your account and its sources."""
-    file = await file_of_image(gateway.paid_ports(caller), caller, image_id)
+    with gateway.limits.paid_by(caller.payer):
+        file = await file_of_image(gateway.ports, caller, image_id)
     body = await json_body(request, TakedownRequest, MAX_BODY_BYTES) if has_body(request) else TakedownRequest()
     async with gateway.limits.changes.slot(caller.payer):
         return await _take_down(gateway, caller, file, body.reason)

@@ -18,7 +18,6 @@ from common.formats import Format
 from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import ReceivedFile, WorkLimits
-from gateway.paid_ports import paid_ports
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import check_owners_rate, count_for_owner, upload_slot, valid_ticket
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_format_allowed
@@ -89,18 +88,19 @@ async def _measure_for_holder(
     options = stored_options(ticket)
     check_format_allowed(options, kind)
     payer = ticket.holders
-    paid = paid_ports(ports, limits, payer)
     filename = safe_name(file.filename, kind)
     for earlier_id in (each for each, name in ticket.sent_names.items() if name == filename):
-        earlier = await paid.images.get(earlier_id)
+        with limits.paid_by(payer):
+            earlier = await ports.images.get(earlier_id)
         if earlier and earlier.sha256 == file.sha256:
             return Measured(width=earlier.width, height=earlier.height, pages=earlier.pages, duration=earlier.duration)
-    await paid.tickets.reserve_upload(ticket.id, image_id, filename)
+    with limits.paid_by(payer):
+        await ports.tickets.reserve_upload(ticket.id, image_id, filename)
     try:
         measured = await measure_file(ports, limits, file.content, payer, Lane(str(payer)))
         options.check_large_enough(measured.width, measured.height)
     except Unavailable, InvalidParameter:
-        with suppress(Unavailable, TicketExpired):
-            await paid.tickets.release_upload(ticket.id, image_id)
+        with suppress(Unavailable, TicketExpired), limits.paid_by(payer):
+            await ports.tickets.release_upload(ticket.id, image_id)
         raise
     return measured

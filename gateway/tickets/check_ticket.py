@@ -24,7 +24,6 @@ from common.observability.telemetry import RATE_LIMITED
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.get_image import get_image
-from gateway.paid_ports import paid_ports
 from gateway.rate_limit import check_rate
 
 
@@ -33,8 +32,9 @@ async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_dire
 
     Raises InvalidTicket and TicketExpired.
     """
-    with confirmed_reads(enabled=False):  # anybody can ask, and must not cause a write
-        ticket = await paid_ports(ports, limits, ANY_TICKET_HOLDER).tickets.ticket_with(hash_of(secret))
+    # Anybody can ask, and must not cause a write.
+    with confirmed_reads(enabled=False), limits.paid_by(ANY_TICKET_HOLDER):
+        ticket = await ports.tickets.ticket_with(hash_of(secret))
     if ticket is None or ticket.is_direct != is_direct or ticket.owner in limits.erasing:
         raise InvalidTicket("There is no such ticket. Use its address exactly as you got it, or ask for a new one.")
     ticket.check_not_ended(datetime.now(UTC))
@@ -107,7 +107,8 @@ async def get_ticket_image(ports: Ports, limits: WorkLimits, ticket: Ticket, ima
 
     Raises ImageNotFound, also for a trashed image.
     """
-    image = await get_image(paid_ports(ports, limits, ticket.holders), Principal(subject=ticket.owner), image_id)
+    with limits.paid_by(ticket.holders):
+        image = await get_image(ports, Principal(subject=ticket.owner), image_id)
     if image.is_trashed:
         raise ImageNotFound
     return image

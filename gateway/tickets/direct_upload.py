@@ -34,7 +34,6 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.images.get_image import get_image
-from gateway.paid_ports import paid_ports
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import upload_slot, valid_ticket
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, receive_file
@@ -82,7 +81,8 @@ async def complete_direct_upload(
 
 
 async def _find(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: UUID) -> Ticket:
-    ticket = await paid_ports(ports, limits, caller.payer).tickets.ticket(upload_id)
+    with limits.paid_by(caller.payer):
+        ticket = await ports.tickets.ticket(upload_id)
     if ticket and ticket.is_direct and caller.may_see(ticket.owner):
         if ticket.is_used_up or not ticket.has_ended(datetime.now(UTC)):
             return ticket
@@ -95,7 +95,8 @@ async def _find(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: 
 
 
 async def _image_of(ports: Ports, limits: WorkLimits, caller: Principal, ticket: Ticket) -> Image:
-    return await get_image(paid_ports(ports, limits, caller.payer), caller, ticket.image_ids[0])
+    with limits.paid_by(caller.payer):
+        return await get_image(ports, caller, ticket.image_ids[0])
 
 
 async def _complete_again(
@@ -143,8 +144,8 @@ async def _accept(
         return StoredFile(key=key, content=head, filename=ticket.filename, size_bytes=size_bytes, sha256=sha256)
 
     came_to_gateway = ticket.secret_hash is not None
-    paid = paid_ports(ports, limits, Payer(ticket.owner))
-    head = await paid.blobs.head(Bucket.RAW, key, HEAD_BYTES, with_sha256=not came_to_gateway)
+    with limits.paid_by(Payer(ticket.owner)):
+        head = await ports.blobs.head(Bucket.RAW, key, HEAD_BYTES, with_sha256=not came_to_gateway)
     # Whether the gateway or the store has checked the file when it arrived. Some stores ignore checksums.
     is_verified = head.size_bytes == size_bytes and (came_to_gateway or head.sha256 == sha256)
     if is_verified and len(head.content) == size_bytes:
@@ -171,15 +172,15 @@ async def _fetched(
     payer = Payer(ticket.owner)
     max_bytes = policy.max_file_bytes
     with limits.spool(payer, len(part) if part else ticket.max_bytes) as spool:
-        paid = paid_ports(ports, limits, payer)
-        async with paid.blobs.open(Bucket.RAW, ticket.incoming_key, part, READ_BYTES) as blob:
-            file = await receive_file(spool, blob.chunks, ticket.filename, max_bytes)
+        with limits.paid_by(payer):
+            async with ports.blobs.open(Bucket.RAW, ticket.incoming_key, part, READ_BYTES) as blob:
+                file = await receive_file(spool, blob.chunks, ticket.filename, max_bytes)
         yield file
 
 
 async def _remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> None:
-    with suppress(Unavailable):  # then the sweep removes it
-        await paid_ports(ports, limits, Payer(ticket.owner)).blobs.delete(Bucket.RAW, ticket.incoming_key)
+    with suppress(Unavailable), limits.paid_by(Payer(ticket.owner)):  # then the sweep removes it
+        await ports.blobs.delete(Bucket.RAW, ticket.incoming_key)
 
 
 async def store_announced_file(
@@ -211,8 +212,8 @@ async def store_announced_file(
             if (file.size_bytes, file.sha256) != (size_bytes, ticket.sha256):
                 raise wrong
             if not ticket.is_used_up:
-                paid = paid_ports(ports, limits, payer)
-                await paid.blobs.put(Bucket.RAW, ticket.incoming_key, file.content, "application/octet-stream")
+                with limits.paid_by(payer):
+                    await ports.blobs.put(Bucket.RAW, ticket.incoming_key, file.content, "application/octet-stream")
     try:
         await ports.accounts.check_writer()
     except AccountErasing:

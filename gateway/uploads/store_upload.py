@@ -29,7 +29,6 @@ from common.usecases.announce import announce_images, cache_image
 from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.record_action import record_replacement
 from gateway.images.add_rendition import RenditionPolicy
-from gateway.paid_ports import paid_ports
 from gateway.uploads.restore_original import restore_original, write_original
 from gateway.uploads.upload_request import StoredFile, UploadRequest
 
@@ -91,11 +90,12 @@ async def store_upload(
 
 
 async def _check_not_closed(ports: Ports, limits: WorkLimits, request: UploadRequest, image: Image) -> None:
-    if await paid_ports(ports, limits, request.payer).paths.is_closed(image.owner, image.key, image.sha256):
-        raise FileTrashed(
-            "This file was trashed, or it left this key while it had a window or hid something. "
-            "Restore its image, or upload it without respect_trash."
-        )
+    with limits.paid_by(request.payer):
+        if await ports.paths.is_closed(image.owner, image.key, image.sha256):
+            raise FileTrashed(
+                "This file was trashed, or it left this key while it had a window or hid something. "
+                "Restore its image, or upload it without respect_trash."
+            )
 
 
 async def store_original(ports: Ports, image: Image, file: ReceivedFile | StoredFile, *, durable: bool = True) -> None:

@@ -3,8 +3,6 @@
 Callers manage their own, and an admin also those for everybody.
 
 A webhook belongs to the API key that last made, changed or enabled it, and pauses when that key ends.
-
-The use cases expect the caller's paid ports.
 """
 
 import base64
@@ -22,8 +20,6 @@ from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from common.ports import Ports
 from common.resources import WEBHOOKS
 from common.usecases.record_action import record_action
-from gateway.paid_ports import one_slot
-from gateway.port_slots import Pool
 
 MAX_WEBHOOKS = 20
 SECRET_BYTES = 32
@@ -69,9 +65,8 @@ async def create_webhook(
         key_name=caller.key_name,
         key_hash=caller.key_hash,
     )
-    async with one_slot(ports, Pool.CHANGES):
-        await ports.webhooks.add_webhook(webhook, MAX_WEBHOOKS)
-        await record_action(ports, caller.actor, Action.WEBHOOK_ADD, webhook.owner, webhook.id)
+    await ports.webhooks.add_webhook(webhook, MAX_WEBHOOKS)
+    await record_action(ports, caller.actor, Action.WEBHOOK_ADD, webhook.owner, webhook.id)
     return webhook
 
 
@@ -98,10 +93,9 @@ async def change_webhook(
     maker = caller if takes_over else None
     if url is not None:
         ports.web.check(url)
-    async with one_slot(ports, Pool.CHANGES):
-        changed = await ports.webhooks.change_webhook(webhook.id, url=url, types=types, enabled=enabled, maker=maker)
-        if changed is not None and changed != webhook:
-            await record_action(ports, caller.actor, Action.WEBHOOK_CHANGE, webhook.owner, webhook.id)
+    changed = await ports.webhooks.change_webhook(webhook.id, url=url, types=types, enabled=enabled, maker=maker)
+    if changed is not None and changed != webhook:
+        await record_action(ports, caller.actor, Action.WEBHOOK_CHANGE, webhook.owner, webhook.id)
     if changed is None:
         raise _not_found()
     return changed
@@ -113,10 +107,9 @@ async def delete_webhook(ports: Ports, caller: Principal, webhook_id: str) -> No
     Raises WebhookNotFound.
     """
     webhook = await find_webhook(ports, caller, webhook_id)
-    async with one_slot(ports, Pool.CHANGES):
-        if not await ports.webhooks.remove_webhook(webhook.id):
-            raise _not_found()
-        await record_action(ports, caller.actor, Action.WEBHOOK_DELETE, webhook.owner, webhook.id)
+    if not await ports.webhooks.remove_webhook(webhook.id):
+        raise _not_found()
+    await record_action(ports, caller.actor, Action.WEBHOOK_DELETE, webhook.owner, webhook.id)
 
 
 async def list_deliveries(ports: Ports, webhook: Webhook, before: UUID | None, limit: int) -> Sequence[Delivery]:

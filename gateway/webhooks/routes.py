@@ -135,49 +135,53 @@ def webhooks_router() -> APIRouter:
 async def create_webhook(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Have events sent to an address. The response has the secret that verifies them, and no later one does."""
     body = await json_body(request, WebhookRequest)
-    webhook = await manage_webhooks.create_webhook(gateway.paid_ports(caller), caller, body.url, body.types, body.owner)
+    async with gateway.limits.changes.slot(caller.payer):
+        webhook = await manage_webhooks.create_webhook(gateway.ports, caller, body.url, body.types, body.owner)
     return _response(NewWebhook.of(webhook), 201, Location=f"{WEBHOOKS}/{webhook.id}")
 
 
 async def list_webhooks(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Your webhooks, the oldest first; with the role `admin`, also those that get everybody's events."""
     require_json(request.headers)
-    found = await manage_webhooks.list_webhooks(gateway.paid_ports(caller), caller)
+    with gateway.limits.paid_by(caller.payer):
+        found = await manage_webhooks.list_webhooks(gateway.ports, caller)
     return _response(WebhookList(items=[WebhookResource.of(webhook) for webhook in found]))
 
 
 async def read_webhook(caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request) -> Response:
     """One webhook. If the service has disabled it, `disabled_reason` says why."""
     require_json(request.headers)
-    return _response(
-        WebhookResource.of(await manage_webhooks.find_webhook(gateway.paid_ports(caller), caller, webhook_id))
-    )
+    with gateway.limits.paid_by(caller.payer):
+        webhook = await manage_webhooks.find_webhook(gateway.ports, caller, webhook_id)
+    return _response(WebhookResource.of(webhook))
 
 
 async def change_webhook(caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request) -> Response:
     """Change the address or the events, disable a webhook, or enable it again. \
 Then it also gets what has waited for it. Unless you only disable it, it now belongs to your API key, \
 or with a token to no key."""
-    webhook = await manage_webhooks.find_webhook(gateway.paid_ports(caller), caller, webhook_id)
+    with gateway.limits.paid_by(caller.payer):
+        webhook = await manage_webhooks.find_webhook(gateway.ports, caller, webhook_id)
     body = await json_body(request, WebhookChanges)
-    changed = await manage_webhooks.change_webhook(
-        gateway.paid_ports(caller), caller, webhook, url=body.url, types=body.types, enabled=body.enabled
-    )
+    async with gateway.limits.changes.slot(caller.payer):
+        changed = await manage_webhooks.change_webhook(
+            gateway.ports, caller, webhook, url=body.url, types=body.types, enabled=body.enabled
+        )
     return _response(WebhookResource.of(changed))
 
 
 async def delete_webhook(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> Response:
     """Delete a webhook. Nothing more is sent to it."""
-    await manage_webhooks.delete_webhook(gateway.paid_ports(caller), caller, webhook_id)
+    async with gateway.limits.changes.slot(caller.payer):
+        await manage_webhooks.delete_webhook(gateway.ports, caller, webhook_id)
     return Response(status_code=204)
 
 
 async def send_test_event(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> Response:
     """Send an event of the type `test`. Its delivery says how that went."""
-    return _response(
-        DeliveryResource.of(await manage_webhooks.send_test_event(gateway.paid_ports(caller), caller, webhook_id)),
-        202,
-    )
+    with gateway.limits.paid_by(caller.payer):
+        delivery = await manage_webhooks.send_test_event(gateway.ports, caller, webhook_id)
+    return _response(DeliveryResource.of(delivery), 202)
 
 
 async def read_deliveries(
@@ -190,21 +194,20 @@ async def read_deliveries(
 ) -> Response:
     """What was sent to a webhook or will be, the newest event first."""
     require_json(request.headers)
-    webhook = await manage_webhooks.find_webhook(gateway.paid_ports(caller), caller, webhook_id)
+    with gateway.limits.paid_by(caller.payer):
+        webhook = await manage_webhooks.find_webhook(gateway.ports, caller, webhook_id)
     before = None if cursor is None else position_in(cursor, str(webhook.id))
-    found = await manage_webhooks.list_deliveries(gateway.paid_ports(caller), webhook, before, limit)
+    with gateway.limits.paid_by(caller.payer):
+        found = await manage_webhooks.list_deliveries(gateway.ports, webhook, before, limit)
     following = cursor_of(found[-1].event.id, str(webhook.id)) if len(found) == limit else None
     return _response(DeliveryPage(items=[DeliveryResource.of(each) for each in found], next_cursor=following))
 
 
 async def retry_delivery(caller: Caller, gateway: InGateway, webhook_id: WebhookId, event_id: EventId) -> Response:
     """Send an event again, whether the receiver has it or not."""
-    return _response(
-        DeliveryResource.of(
-            await manage_webhooks.retry_delivery(gateway.paid_ports(caller), caller, webhook_id, event_id)
-        ),
-        202,
-    )
+    with gateway.limits.paid_by(caller.payer):
+        delivery = await manage_webhooks.retry_delivery(gateway.ports, caller, webhook_id, event_id)
+    return _response(DeliveryResource.of(delivery), 202)
 
 
 def _response(content: BaseModel, status: int = 200, **headers: str) -> Response:

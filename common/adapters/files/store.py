@@ -28,6 +28,7 @@ from common.adapters.files.owner_hash import read_owner_hash, write_owner_hash
 from common.adapters.threads import THREADS, Threads, wait_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, StoreFault, Unavailable
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head, UploadLink
+from common.ports.store_slots import SlottedStore, no_slot, transfers, transfers_while_open
 from common.runtime.disk import flush_to_disk
 
 # The file with a random id that a server's data folder shares with its backups.
@@ -46,7 +47,7 @@ LISTED_AT_ONCE = 1000
 HELD = ".held"
 
 
-class FileBlobStore:
+class FileBlobStore(SlottedStore):
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
         self._has_buckets = False
@@ -56,6 +57,7 @@ class FileBlobStore:
         with suppress(OSError):
             _remove_leftovers(Path(self._incoming))
 
+    @transfers
     async def put(
         self,
         bucket: Bucket,
@@ -74,6 +76,7 @@ class FileBlobStore:
             )
         )
 
+    @transfers
     async def owner_hash(self, bucket: Bucket, key: str) -> str:
         def read() -> str:
             with self._opened(bucket, key, None)[0] as file:
@@ -81,6 +84,7 @@ class FileBlobStore:
 
         return await self._call(read)
 
+    @transfers
     async def sync(self, bucket: Bucket, key: str) -> None:
         def flush() -> None:
             with self._opened(bucket, key, None)[0] as file:
@@ -89,12 +93,14 @@ class FileBlobStore:
 
         await self._call(flush)
 
+    @transfers
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str, *, owner_hash: str = "") -> None:
         target = self._path_of(bucket, key)
         await self._call(
             lambda: self._write(self._opened(bucket, source_key, None)[0], target, owner_hash, durable=True)
         )
 
+    @transfers
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
         def copy() -> str:
             (origin, _), digest = self._opened(bucket, key, None), hashlib.sha256()
@@ -106,6 +112,7 @@ class FileBlobStore:
 
         return await self._call(copy)
 
+    @transfers_while_open
     @asynccontextmanager
     async def open(
         self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES
@@ -127,6 +134,7 @@ class FileBlobStore:
             for origin in opened:
                 origin.close()
 
+    @transfers
     async def delete(self, bucket: Bucket, key: str) -> None:
         target = Path(self._path_of(bucket, key))
 
@@ -143,6 +151,7 @@ class FileBlobStore:
 
         await self._call(remove)
 
+    @no_slot
     async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str]:
         root = self._root / bucket
         may_be_new = bool(folder) and not self._has_buckets
@@ -154,20 +163,25 @@ class FileBlobStore:
                 for name in batch:
                     yield prefix + name
 
+    @no_slot
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
         return None
 
+    @no_slot
     def upload_link(
         self, bucket: Bucket, key: str, size_bytes: int, sha256: str, seconds: int, content_type: str = ""
     ) -> UploadLink | None:
         return None
 
+    @no_slot
     def upload_origin(self, bucket: Bucket) -> str | None:
         return None
 
+    @transfers
     async def read(self, bucket: Bucket, key: str, max_bytes: int) -> bytes:
         return (await self.head(bucket, key, max_bytes)).content
 
+    @transfers
     async def head(self, bucket: Bucket, key: str, count: int, *, with_sha256: bool = False) -> Head:
         def read() -> Head:
             file, size_bytes = self._opened(bucket, key, None)
@@ -176,9 +190,11 @@ class FileBlobStore:
 
         return await self._call(read)
 
+    @transfers
     async def allow_uploads_from(self, bucket: Bucket, origins: Sequence[str]) -> None:
         """There are no upload links."""
 
+    @no_slot
     async def check(self) -> None:
         def try_out() -> None:
             for bucket in Bucket:
@@ -195,18 +211,23 @@ class FileBlobStore:
 
         await self._call(try_out)
 
+    @no_slot
     def check_free_space(self) -> None:
         """Does nothing: ReservingBlobStore watches the disk."""
 
+    @no_slot
     def write_fault(self) -> str | None:
         return None
 
+    @transfers
     async def is_shared(self, *, refresh: bool = False) -> bool:
         return False
 
+    @transfers
     async def deletion_hold(self) -> None:
         return None
 
+    @transfers
     async def renew_sign(self) -> None:
         return None
 

@@ -17,6 +17,7 @@ from common.adapters.sql.jobs.dispatch import earliest_due
 from common.adapters.sql.jobs.scheduler import ONE
 from common.adapters.sql.schema.collation import databases_with_changed_collation
 from common.domain.images.rendition import ImageStatus
+from common.ports.store_slots import SlottedStore, no_slot, reads, searches
 
 _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)
 # Every role may read these. `reserved_connections` came with PostgreSQL 16.
@@ -45,10 +46,11 @@ class Backlog:
     is_exact: bool = True
 
 
-class DatabaseHealth:
+class DatabaseHealth(SlottedStore):
     def __init__(self, database: Database) -> None:
         self._db = database
 
+    @reads
     async def connection_usage(self) -> tuple[int, int] | None:
         """Returns how many connections the database's server has, and how many it allows.
 
@@ -59,6 +61,7 @@ class DatabaseHealth:
         row = (await self._db.scan(_CONNECTIONS)).one()
         return row.used, row.allowed
 
+    @reads
     async def databases_with_changed_collation(self) -> list[str]:
         """Returns the names of the server's databases that have the same outdated collation version as this one.
 
@@ -68,10 +71,12 @@ class DatabaseHealth:
         """
         return await databases_with_changed_collation(self._db)
 
+    @reads
     async def has_search_index(self) -> bool:
         """Returns False if the index for searches by text is missing or unfinished."""
         return (await self._db.scan(select_index(is_postgres=self._db.is_postgres).columns())).first() is not None
 
+    @no_slot
     async def probe_standby(self, seconds: float) -> Standby | None:
         """Waits up to `seconds` for a commit that changes nothing.
 
@@ -79,6 +84,7 @@ class DatabaseHealth:
         """
         return await probe_standby(self._db, seconds)
 
+    @searches
     async def backlog(self) -> Backlog:
         """Measures the backlog, in several transactions.
 

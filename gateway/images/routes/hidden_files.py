@@ -66,7 +66,8 @@ async def hidden_file_page(
     """The files that your account refuses, or those of `owner`. An admin gets all with `owner=*`."""
     require_json(request.headers)
     after = None if cursor is None else position_in(cursor, caller.subject, owner)
-    found = await list_hidden_files(gateway.paid_ports(caller), caller, owner=owner, after=after, limit=limit + 1)
+    with gateway.limits.paid_by(caller.payer):
+        found = await list_hidden_files(gateway.ports, caller, owner=owner, after=after, limit=limit + 1)
     items = [HiddenFileResource.of(each) for each in found[:limit]]
     next_cursor = cursor_of(items[-1].image_id, caller.subject, owner) if len(found) > limit else None
     return json_response(HiddenFilePage(items=items, next_cursor=next_cursor), NOT_CACHED)

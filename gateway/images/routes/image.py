@@ -181,7 +181,8 @@ async def read_status(caller: CallerOrReader, image_id: ImageId, request: Reques
 # can really use.
 async def read_content(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The processed picture, whatever `Accept` says; `409` until there is one."""
-    content = await find_content(gateway.paid_ports(caller), caller, image_id)
+    with gateway.limits.paid_by(caller.payer):
+        content = await find_content(gateway.ports, caller, image_id)
     return await result_response(request, gateway, caller, content, CACHED, image_id)
 
 
@@ -234,7 +235,8 @@ async def _picture_of(gateway: Gateway, caller: Principal, image: Image) -> Cont
     if image.status.is_final:
         return content_of(first_of(image))
     # The image may have come from the cache, and have completed since.
-    return await find_content(gateway.paid_ports(caller), caller, image.id)
+    with gateway.limits.paid_by(caller.payer):
+        return await find_content(gateway.ports, caller, image.id)
 
 
 def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_current: bool) -> Change:

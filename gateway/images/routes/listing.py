@@ -226,8 +226,8 @@ async def tag_page(
     require_json(request.headers)
     query = (caller.subject, owner) if earlier else (caller.subject, owner, "current")
     after = None if cursor is None else tag_in(cursor, *query)
-    ports = gateway.paid_ports(caller)
-    found = await list_tags(ports, caller, owner=owner, after=after, limit=limit + 1, earlier=earlier)
+    with gateway.limits.paid_by(caller.payer):
+        found = await list_tags(gateway.ports, caller, owner=owner, after=after, limit=limit + 1, earlier=earlier)
     items = [TagCount(tag=tag, count=count) for tag, count in found[:limit]]
     next_cursor = cursor_of_text(items[-1].tag, *query) if len(found) > limit else None
     return json_response(TagPage(items=items, next_cursor=next_cursor), NOT_CACHED)
@@ -248,10 +248,10 @@ with the role `admin`, everybody's."""
     require_json(request.headers)
     prefix = checked_key(key_prefix, "key_prefix") or ""
     after = None if cursor is None else folder_in(cursor, prefix, caller.subject, owner)
-    ports = gateway.paid_ports(caller)
-    found = await list_folders(
-        ports, caller, owner=owner, key_prefix=prefix, after=after, limit=limit + 1, with_keys=with_keys
-    )
+    with gateway.limits.paid_by(caller.payer):
+        found = await list_folders(
+            gateway.ports, caller, owner=owner, key_prefix=prefix, after=after, limit=limit + 1, with_keys=with_keys
+        )
     next_cursor = cursor_of_folder(found[limit - 1], prefix, caller.subject, owner) if len(found) > limit else None
     items = [Folder(key_prefix=folder) for folder in found[:limit]]
     return json_response(FolderPage(items=items, next_cursor=next_cursor), NOT_CACHED)

@@ -98,7 +98,8 @@ async def read_rendition(
     caller: CallerOrReader, gateway: InGateway, image_id: ImageId, name: Name, request: Request
 ) -> Response:
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
-    rendition = await find_rendition(gateway.paid_ports(caller), caller, image_id, name)
+    with gateway.limits.paid_by(caller.payer):
+        rendition = await find_rendition(gateway.ports, caller, image_id, name)
     as_json = prefers_json(request.headers, rendition.result.content_type if rendition.result else "image/*")
     rendition, applied = await _awaited(
         request, gateway, caller, rendition, name, for_remake=as_json and rendition.is_remaking(name)

@@ -148,7 +148,8 @@ async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> 
 
 async def delete_ticket(caller: Caller, gateway: InGateway, ticket_id: TicketId) -> Response:
     """End a ticket or a direct upload at once. The images that came by it stay."""
-    await deleting.delete_ticket(gateway.paid_ports(caller), caller, ticket_id)
+    with gateway.limits.paid_by(caller.payer):
+        await deleting.delete_ticket(gateway.ports, caller, ticket_id)
     return Response(status_code=204)
 
 

@@ -22,6 +22,7 @@ from common.domain.images.set_aside import parse_key
 from common.errors import PictureRefused, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import BlobStore, Bucket
+from common.ports.store_slots import no_slot
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
 from tests.support.polling import eventually
@@ -50,6 +51,7 @@ class OwnBuckets(MinioBlobStore):
             endpoint, *keys, settings.minio_region, 20, locations={each: (self._name, f"{each}/") for each in Bucket}
         )
 
+    @no_slot
     async def remove(self) -> None:
         """Once it is empty."""
         await self._s3.document(await self._s3.request("DELETE", self._bucket_url("DELETE", self._name), {}))

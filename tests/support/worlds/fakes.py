@@ -23,6 +23,7 @@ from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import BlobNotFound, EventsExpired, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head
+from common.ports.store_slots import transfers, transfers_while_open
 
 
 class FakeEventLog:
@@ -87,6 +88,7 @@ class FakeBlobStore:
         self.unsynced: set[tuple[Bucket, str]] = set()
         self._owner_hashes = {}
 
+    @transfers
     async def put(
         self,
         bucket: Bucket,
@@ -101,17 +103,21 @@ class FakeBlobStore:
         self.objects[bucket, key] = source if isinstance(source, bytes) else source.read_bytes()
         self._owner_hashes[bucket, key] = owner_hash
 
+    @transfers
     async def owner_hash(self, bucket, key):
         self._content(bucket, key)
         return self._owner_hashes.get((bucket, key), "")
 
+    @transfers
     async def sync(self, bucket, key):
         self._content(bucket, key)
         self.unsynced.discard((bucket, key))
 
+    @transfers
     async def read(self, bucket, key, max_bytes):
         return self._content(bucket, key)[:max_bytes]
 
+    @transfers
     async def copy(self, bucket, source_key, key, content_type, *, owner_hash=""):
         self.objects[bucket, key] = self._content(bucket, source_key)
         self._owner_hashes[bucket, key] = owner_hash
@@ -122,17 +128,21 @@ class FakeBlobStore:
     def upload_origin(self, bucket):
         return None
 
+    @transfers
     async def head(self, bucket, key, count, *, with_sha256=False):
         content = self._content(bucket, key)
         return Head(content[:count], len(content))
 
+    @transfers
     async def allow_uploads_from(self, bucket, origins):
         pass
 
+    @transfers
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
         target.write_bytes(content := self._content(bucket, key))
         return hashlib.sha256(content).hexdigest()
 
+    @transfers_while_open
     @asynccontextmanager
     async def open(
         self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES
@@ -153,6 +163,7 @@ class FakeBlobStore:
         ):
             yield key
 
+    @transfers
     async def delete(self, bucket: Bucket, key: str) -> None:
         self.objects.pop((bucket, key), None)
         self.unsynced.discard((bucket, key))
@@ -172,12 +183,15 @@ class FakeBlobStore:
     def write_fault(self):
         return None
 
+    @transfers
     async def is_shared(self, *, refresh=False):
         return False
 
+    @transfers
     async def deletion_hold(self):
         return None
 
+    @transfers
     async def renew_sign(self):
         return None
 

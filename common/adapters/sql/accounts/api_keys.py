@@ -9,17 +9,19 @@ from common.adapters.sql.accounts.tables import API_KEYS
 from common.adapters.sql.connections.database import Database
 from common.domain.accounts.api_key import ApiKey
 from common.domain.accounts.principal import Role
+from common.ports.store_slots import SlottedStore, changes, reads
 
 _K = API_KEYS.c
 _ALL = select(API_KEYS).where(_K.role.in_([role.value for role in Role]))
 
 
-class ApiKeyStore:
+class ApiKeyStore(SlottedStore):
     """The API keys that an operator has made and not revoked."""
 
     def __init__(self, database: Database) -> None:
         self._db = database
 
+    @changes
     async def add_api_key(self, key: ApiKey) -> bool:
         """Stores the key.
 
@@ -28,6 +30,7 @@ class ApiKeyStore:
         new = self._db.insert(API_KEYS).values(asdict(key)).on_conflict_do_nothing(index_elements=[_K.name])
         return (await self._db.execute(new)).rowcount == 1
 
+    @reads
     async def all_api_keys(self) -> list[ApiKey]:
         """Returns the keys, expired ones too, sorted by name.
 
@@ -36,10 +39,12 @@ class ApiKeyStore:
         rows = (await self._db.execute(_ALL)).mappings()
         return sorted((ApiKey(**{**row, "role": Role(row["role"])}) for row in rows), key=lambda key: key.name)
 
+    @changes
     async def remove_api_key(self, name: str) -> bool:
         """Returns False if no key has this name."""
         return (await self._db.execute(delete(API_KEYS).where(_K.name == name))).rowcount == 1
 
+    @changes
     async def note_api_key_use(self, secret_hash: str, day: date) -> None:
         """Sets the day of the key's last use, unless a later one is stored.
 

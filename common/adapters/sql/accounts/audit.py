@@ -14,11 +14,12 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.index_order import LeadingKey
 from common.domain.accounts.audit import Action, AuditEntry, hash_filename, hash_key
 from common.domain.accounts.audit_filter import AuditFilter, AuditPosition
+from common.ports.store_slots import SlottedStore, changes, searches
 
 _A = AUDIT_ENTRIES.c
 
 
-class AuditLog:
+class AuditLog(SlottedStore):
     """Stores and finds entries. An erasure changes them through `AccountStore`.
 
     Attributes:
@@ -32,6 +33,7 @@ class AuditLog:
         self.keeps_picture_names = is_on and keeps_picture_names
         self._inserting = database.prepared(insert(AUDIT_ENTRIES).inline())
 
+    @changes
     async def add_entries(self, entries: Sequence[AuditEntry]) -> None:
         """Stores up to 2,900 entries with one statement, or none if the trail is switched off."""
         if not self.is_on:
@@ -42,6 +44,7 @@ class AuditLog:
         elif rows:
             await self._db.execute(insert(AUDIT_ENTRIES).values(rows))
 
+    @searches
     async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
         """Returns the entries before that position, newest first."""
         named = {"target": only.targets, "account": only.accounts, "actor": only.actors}
@@ -53,6 +56,7 @@ class AuditLog:
             found.update(AuditEntry(**row) for row in rows.mappings())
         return sorted(found, key=lambda entry: (entry.at, entry.id), reverse=True)[:limit]
 
+    @changes
     async def forget_entries(self, before: datetime, limit: int) -> int:
         """Removes up to `limit` entries from before that time, and returns how many."""
         oldest = select(_A.id).where(_A.at < before).order_by(_A.at).limit(limit)

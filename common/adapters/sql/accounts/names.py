@@ -13,13 +13,14 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.index_order import LeadingKey
 from common.domain.accounts.erasure import KEEP_ERASURES_FOR
 from common.domain.accounts.names import KEEP_NAMES_FOR, fold_case, is_short_id
+from common.ports.store_slots import SlottedStore, changes, searches
 
 _A = AUDIT_ENTRIES.c
 _N = NAMES.c
 _CHECK_EVERY = timedelta(days=1)
 
 
-class NameStore:
+class NameStore(SlottedStore):
     """Stores and finds names. An erasure removes a name through `AccountStore`.
 
     Without `is_on`, it remembers and finds no names, even before upkeep has removed the stored ones.
@@ -29,6 +30,7 @@ class NameStore:
         self._db = database
         self._is_on = is_on
 
+    @changes
     async def remember_name(self, subject: str, name: str, account: str | None = None) -> bool:
         """Stores the name for KEEP_NAMES_FOR, with the account that the person works in, by default their own.
 
@@ -53,6 +55,7 @@ class NameStore:
         )
         return bool((await self._db.execute(storing)).rowcount)
 
+    @searches
     async def names_of(self, subjects: Collection[str]) -> dict[str, str]:
         """Returns the known names of up to 30,000 subjects."""
         if not self._is_on:
@@ -60,6 +63,7 @@ class NameStore:
         rows = await self._db.scan(select(_N.subject, _N.name).where(_N.subject.in_(subjects)))
         return {row.subject: row.name for row in rows}
 
+    @searches
     async def find_names(self, beginning: str, limit: int) -> dict[str, str]:
         """Returns the first `limit` subjects whose names begin so in any letter case, in the order of the names.
 
@@ -77,6 +81,7 @@ class NameStore:
             row.subject: row.name for row in await self._db.scan(matches.order_by(_N.folded, _N.subject).limit(limit))
         }
 
+    @changes
     async def expire_names(self, now: datetime, limit: int) -> int:
         """Checks up to `limit` names that are due, and returns how many.
 
@@ -94,6 +99,7 @@ class NameStore:
             await self._db.execute(update(NAMES).where(is_still_due).values(due_at=now + _CHECK_EVERY))
         return len(due)
 
+    @changes
     async def forget_names(self, limit: int) -> int:
         """Removes up to `limit` names, whatever their age, and returns how many."""
         return (await self._db.execute(delete(NAMES).where(_N.subject.in_(select(_N.subject).limit(limit))))).rowcount

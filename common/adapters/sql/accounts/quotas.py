@@ -8,6 +8,7 @@ from sqlalchemy import bindparam, delete, select
 
 from common.adapters.sql.accounts.tables import QUOTAS
 from common.adapters.sql.connections.database import Database
+from common.ports.store_slots import SlottedStore, changes, no_slot, reads, searches
 from common.runtime.cache import Cache
 
 CACHED_SECONDS = 4
@@ -17,7 +18,7 @@ MAX_PRELOADED = 200
 _Q = QUOTAS.c
 
 
-class QuotaStore:
+class QuotaStore(SlottedStore):
     """The quotas that replace MAX_STORED_BYTES for single accounts. All are in bytes."""
 
     def __init__(self, database: Database) -> None:
@@ -27,6 +28,7 @@ class QuotaStore:
         # The key None has the preloaded rows.
         self._cache: Cache[str | None, dict[str, int]] = Cache(MAX_CACHED_ACCOUNTS, CACHED_SECONDS)
 
+    @changes
     async def set_quota(self, account: str, max_stored_bytes: int | None) -> None:
         """Sets the account's own quota.
 
@@ -41,11 +43,13 @@ class QuotaStore:
         self._cache.discard(account)
         self._cache.discard(None)
 
+    @reads
     async def own_quotas(self, accounts: Sequence[str]) -> dict[str, int]:
         """Returns the present quota of each of these accounts that has its own."""
         rows = await self._db.execute(select(QUOTAS).where(_Q.account.in_(accounts)))
         return {row.account: row.max_stored_bytes for row in rows}
 
+    @no_slot
     async def quota_of(self, account: str, default: int | None) -> int | None:
         """Returns the account's own quota, or else `default`.
 
@@ -58,6 +62,7 @@ class QuotaStore:
             quotas = await self._load(account)
         return quotas.get(account, default)
 
+    @searches
     async def preload_quotas(self) -> None:
         """Caches all quotas if there are few, so that `quota_of` needs no query for any account."""
         await self._load(None)

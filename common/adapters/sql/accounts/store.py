@@ -22,6 +22,7 @@ from common.domain.accounts.ticket import Ticket
 from common.domain.events.event import EventType
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.hidden_files import ERASED_OWNER
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _C = IMAGES.c
 _D = DELIVERIES.c
@@ -38,7 +39,7 @@ _ANONYMOUS: dict[Table, dict[str, str | None]] = {
 }
 
 
-class AccountStore:
+class AccountStore(SlottedStore):
     """Accounts as a whole. An account has no row of its own: it is the owner that other rows name.
 
     The methods that take a `limit` and an account find nothing unless that account is being erased.
@@ -50,6 +51,7 @@ class AccountStore:
         self._db = database
         self._erasures = database.prepared(select(ERASURES))
 
+    @searches
     async def accounts(self, after: str | None, limit: int) -> Sequence[str]:
         """Returns up to `limit` accounts that have images, also in the trash, in the database's order of texts."""
         # A query for each account skips its other rows in the index. DISTINCT would read them all.
@@ -60,6 +62,7 @@ class AccountStore:
                 found.append(after)
         return found
 
+    @searches
     async def has_data(self, account: str) -> bool:
         """Whether anything of the account is stored.
 
@@ -75,6 +78,7 @@ class AccountStore:
         ]
         return await self._is_true(or_(*(exists().where(each) for each in conditions), is_in_trail(account)))
 
+    @changes
     async def begin_erasure(self, account: str) -> None:
         """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
 
@@ -89,10 +93,12 @@ class AccountStore:
             await connection.execute(delete(API_KEYS).where(API_KEYS.c.account == account))
             await _narrow_webhooks(connection, account)
 
+    @reads
     async def erasures(self) -> dict[str, datetime]:
         """Returns the accounts that are being erased, and since when by the store's clock."""
         return {row["account"]: row["began_at"] for row in await self._db.rows(self._erasures, {})}
 
+    @changes
     async def mark_images_deleted(self, account: str, limit: int, due_in: timedelta) -> list[DeletedImage]:
         """Does what `ImageStore.mark_deleted` does for up to `limit` images.
 
@@ -108,10 +114,12 @@ class AccountStore:
             )
             return await mark_many_deleted(self._db, connection, locked.all(), due_in)
 
+    @searches
     async def has_jobs(self, account: str) -> bool:
         """Whether an image or an unfinished deletion is left."""
         return await self._is_true(exists().where(_C.owner == account) | exists().where(DELETIONS.c.owner == account))
 
+    @searches
     async def has_untried_deletions(self, account: str) -> bool:
         """Whether an enabled webhook of the account still awaits its first attempt at announcing a removal.
 
@@ -121,14 +129,17 @@ class AccountStore:
         is_receiver = (_W.owner == account) & is_active(self._db)
         return await self._is_true(exists().where(is_receiver, _D.webhook_id == _W.id, is_untried))
 
+    @searches
     async def tickets_of(self, account: str, limit: int) -> Sequence[Ticket]:
         """Returns up to `limit` tickets and direct uploads."""
         rows = await self._db.scan(SELECT_TICKETS.where(TICKETS.c.owner == account, _is_erasing(account)).limit(limit))
         return [to_ticket(row) for row in rows.mappings()]
 
+    @changes
     async def remove_tickets(self, tickets: Sequence[Ticket]) -> None:
         await self._db.execute(delete(TICKETS).where(TICKETS.c.id.in_([ticket.id for ticket in tickets])))
 
+    @changes
     async def remove_records(self, account: str, limit: int) -> int:
         """Removes and counts up to `limit` rows of a kind.
 
@@ -162,6 +173,7 @@ class AccountStore:
                 return count
         return 0
 
+    @changes
     async def wipe_free_space(self) -> None:
         """Makes removed rows unreadable in the files of a database that this program keeps itself.
 
@@ -169,6 +181,7 @@ class AccountStore:
         """
         await self._db.rewrite_files()
 
+    @changes
     async def end_erasure(self, account: str, began_at: datetime) -> None:
         """Ends the erasure that began at that time.
 
@@ -184,6 +197,7 @@ class AccountStore:
                     pass
                 await self._remember(connection, account)
 
+    @reads
     async def check_writer(self) -> None:
         """Checks that the running request hasn't overlapped its account's erasure, or raises AccountErasing.
 
@@ -191,6 +205,7 @@ class AccountStore:
         """
         await self._db.check_writer()
 
+    @changes
     async def forget_erasures(self, keep_for: timedelta) -> None:
         """Removes the digests of the erasures that ended longer ago."""
         await self._db.execute(delete(RECENT_ERASURES).where(RECENT_ERASURES.c.erased_at <= self._db.after(-keep_for)))

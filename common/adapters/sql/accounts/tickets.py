@@ -18,6 +18,7 @@ from common.adapters.sql.images.adding.owner_limits import check_quota, lock_quo
 from common.domain.accounts.api_key import ApiKey
 from common.domain.accounts.ticket import ENDED, LATE_UPLOADS, Ticket, TicketUsage
 from common.errors import TicketExpired
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _T = TICKETS.c
 _IS_IT = _T.id == bindparam("of_ticket")
@@ -29,7 +30,7 @@ _LOCK = SELECT_TICKETS.where(_IS_IT).with_for_update(of=TICKETS)
 _CHANGE = update(TICKETS).where(_IS_IT)
 
 
-class TicketStore:
+class TicketStore(SlottedStore):
     """Stores tickets.
 
     A ticket counts as expired as soon as its API key is removed or expires.
@@ -41,6 +42,7 @@ class TicketStore:
         self._adding_ticket = database.prepared(insert(TICKETS))
         self._ticket_by_id = database.prepared(SELECT_TICKETS.where(_IS_IT))
 
+    @changes
     async def add_ticket(self, ticket: Ticket, max_stored_bytes: int | None = None) -> None:
         """Stores a new ticket.
 
@@ -76,17 +78,20 @@ class TicketStore:
     def _has_ended(self) -> ColumnElement[bool]:
         return (_T.expires_at <= self._db.current_time()) | _HAS_KEY_ENDED
 
+    @reads
     async def ticket(self, ticket_id: UUID) -> Ticket | None:
         """Returns the ticket, also if it has expired."""
         row = first_or_none(await self._db.rows(self._ticket_by_id, {"of_ticket": ticket_id}))
         return to_ticket(row) if row else None
 
+    @reads
     async def ticket_with(self, secret_hash: str) -> Ticket | None:
         """Returns the ticket, also if it has expired."""
         return first_as(
             to_ticket, (await self._db.execute(SELECT_TICKETS.where(_T.secret_hash == secret_hash))).mappings()
         )
 
+    @searches
     async def open_tickets_of(self, key: ApiKey) -> Sequence[UUID]:
         """Returns the ids of the key's tickets whose time isn't over, the oldest first.
 
@@ -96,6 +101,7 @@ class TicketStore:
         found = select(_T.id).where(_T.owner == key.account, _T.key_hash == key.secret_hash, is_open).order_by(_T.id)
         return (await self._db.scan(found)).scalars().all()
 
+    @changes
     async def delete_ticket(self, ticket_id: UUID) -> None:
         """Marks the ticket as deleted, and ends its time now at the latest.
 
@@ -105,6 +111,7 @@ class TicketStore:
         end = case((_T.expires_at > now, now), else_=_T.expires_at)
         await self._db.execute(update(TICKETS).where(_T.id == ticket_id).values(is_deleted=True, expires_at=end))
 
+    @changes
     async def reserve_upload(self, ticket_id: UUID, image_id: UUID, filename: str) -> None:
         """Uses up one upload for an image that isn't stored yet.
 
@@ -113,6 +120,7 @@ class TicketStore:
         async with self._db.transaction() as connection:
             await use_ticket(connection, ticket_id, image_id, filename)
 
+    @changes
     async def release_upload(self, ticket_id: UUID, image_id: UUID) -> None:
         """Undoes `reserve_upload`, for an image that will never be stored.
 
@@ -121,6 +129,7 @@ class TicketStore:
         async with self._db.transaction() as connection:
             await _change_uses(connection, ticket_id, lambda ticket: ticket.without(image_id))
 
+    @changes
     async def forget_tickets(self, keep_for: timedelta, limit: int) -> int:
         """Deletes up to `limit` tickets that expired more than `keep_for` ago, and returns how many."""
         old = select(_T.id).where(_T.expires_at <= self._db.after(-keep_for)).limit(limit)

@@ -22,6 +22,7 @@ from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.images.image import Upload
 from common.errors import EventsExpired, Unavailable
+from common.ports.store_slots import SlottedStore, changes, reads
 
 # The position before the first event.
 BEGINNING = UUID(int=0)
@@ -34,7 +35,7 @@ _IS_INVALIDATION = text("type = 'image.invalidated'")
 _IS_OUTCOME = text("type <> 'image.invalidated'")
 
 
-class EventLog:
+class EventLog(SlottedStore):
     """The events, in an order that never changes: once a reader has seen an event, none appears before it.
 
     The store writes an event in the same transaction that changes the image. Readers may see it a moment later.
@@ -46,6 +47,7 @@ class EventLog:
         self._db = database
         self._order = EventOrder(database)
 
+    @changes
     async def restore_order(self) -> None:
         """Puts old events before new ones, if the database has moved to another server.
 
@@ -60,6 +62,7 @@ class EventLog:
         if not await self._order.restore():
             raise Unavailable("database", "it has moved to another server, and its events are being put in order")
 
+    @changes
     async def add_invalidation(self, owner: str, image_id: UUID | None, keys: Sequence[str]) -> None:
         """Writes `image.invalidated` for a purge of the owner's image keys.
 
@@ -71,6 +74,7 @@ class EventLog:
         async with self._db.transaction() as connection:
             await write_invalidation(self._db, connection, owner, image_id or NO_IMAGE, keys)
 
+    @reads
     async def latest_event(self, owner: str | None, types: Collection[EventType] = DEFAULT_TYPES) -> UUID:
         """Returns the position after which only new events follow."""
         await self._require_order()
@@ -81,6 +85,7 @@ class EventLog:
         )
         return (await self._db.execute(latest)).scalar_one_or_none() or BEGINNING
 
+    @reads
     async def events_after(
         self,
         position: UUID,
@@ -121,6 +126,7 @@ class EventLog:
             for row in rows
         ]
 
+    @changes
     async def forget_events(self, keep_for: timedelta, limit: int) -> int:
         """Deletes up to `limit` events that are older than `keep_for`, and returns how many.
 

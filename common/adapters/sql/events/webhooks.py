@@ -21,6 +21,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.events.event import Event, EventType
 from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _W = WEBHOOKS.c
 _D = DELIVERIES.c
@@ -30,7 +31,7 @@ _is_known = _D.type.in_(KNOWN_EVENTS)
 _LOCK = 7_240_116
 
 
-class WebhookStore:
+class WebhookStore(SlottedStore):
     """Stores webhooks and deliveries.
 
     Each method is one transaction.
@@ -44,6 +45,7 @@ class WebhookStore:
     def __init__(self, database: Database) -> None:
         self._db = database
 
+    @changes
     async def add_webhook(self, webhook: Webhook, max_webhooks: int) -> None:
         """Stores a new webhook.
 
@@ -59,10 +61,12 @@ class WebhookStore:
             columns = {name: getattr(webhook, name) for name in _FIELDS}
             await connection.execute(insert(WEBHOOKS).values(columns | {"types": json.dumps(webhook.types)}))
 
+    @reads
     async def webhook(self, webhook_id: UUID) -> Webhook | None:
         found = _select_webhooks(self._db).where(_W.id == webhook_id)
         return first_as(_webhook, (await self._db.execute(found)).mappings())
 
+    @reads
     async def webhooks_of(self, owners: Collection[str] | None) -> Sequence[Webhook]:
         """Returns the webhooks of these owners, or with None all, the oldest first."""
         found = _select_webhooks(self._db).order_by(_W.id)
@@ -70,6 +74,7 @@ class WebhookStore:
             found = found.where(_W.owner.in_(owners))
         return [_webhook(row) for row in (await self._db.execute(found)).mappings()]
 
+    @changes
     async def change_webhook(
         self,
         webhook_id: UUID,
@@ -103,6 +108,7 @@ class WebhookStore:
             changed = await connection.execute(_select_webhooks(self._db).where(_W.id == webhook_id))
             return first_as(_webhook, changed.mappings())
 
+    @changes
     async def remove_webhook(self, webhook_id: UUID) -> bool:
         """Removes the webhook, and returns whether there was one.
 
@@ -111,6 +117,7 @@ class WebhookStore:
         removed = delete(WEBHOOKS).where(_W.id == webhook_id).returning(_W.id)
         return (await self._db.execute(removed)).one_or_none() is not None
 
+    @changes
     async def add_delivery(self, webhook_id: UUID, event: Event) -> Delivery:
         """Adds a delivery that is due now."""
         columns = {name: getattr(event, name) for name in ("type", "image_id", "row_id", "owner", "created_at")}
@@ -118,6 +125,7 @@ class WebhookStore:
         added = insert(DELIVERIES).values(columns).returning(DELIVERIES)
         return _delivery((await self._db.execute(added)).mappings().one())
 
+    @searches
     async def deliveries(self, webhook_id: UUID, before: UUID | None, limit: int) -> Sequence[Delivery]:
         """Returns up to `limit` deliveries before that event, the newest first."""
         found = (
@@ -127,6 +135,7 @@ class WebhookStore:
             found = found.where(_D.event_id < before)
         return [_delivery(row) for row in (await self._db.execute(found)).mappings()]
 
+    @changes
     async def retry_delivery(self, webhook_id: UUID, event_id: UUID) -> Delivery | None:
         """Makes a delivery due now, whatever its status.
 
@@ -136,10 +145,12 @@ class WebhookStore:
         again = again.values(status=DeliveryStatus.PENDING, due_at=self._db.current_time()).returning(DELIVERIES)
         return first_as(_delivery, (await self._db.execute(again)).mappings())
 
+    @searches
     async def due_webhooks(self) -> Sequence[Webhook]:
         """Returns the active webhooks that have deliveries due."""
         return [_webhook(row) for row in (await self._db.execute(select_due_webhooks(self._db))).mappings()]
 
+    @changes
     async def take_delivery(self, webhook_id: UUID, hold: timedelta) -> Delivery | None:
         """Returns the delivery that has been due for longest, and counts an attempt.
 
@@ -154,6 +165,7 @@ class WebhookStore:
         )
         return first_as(_delivery, (await self._db.execute(taken)).mappings())
 
+    @changes
     async def note_delivered(self, delivery: Delivery, status: int) -> None:
         """Records that the receiver has the event."""
         done = self._end(delivery, DeliveryStatus.DELIVERED, None) | {"last_status": status, "last_error": None}
@@ -162,6 +174,7 @@ class WebhookStore:
             was_failing = (_W.id == delivery.webhook_id) & _W.failing_since.is_not(None)
             await connection.execute(update(WEBHOOKS).where(was_failing).values(failing_since=None))
 
+    @changes
     async def note_failed(self, delivery: Delivery, status: int | None, error: str, due_in: timedelta | None) -> None:
         """Records a failed attempt.
 
@@ -191,6 +204,7 @@ class WebhookStore:
             "due_at": case((is_retried, _D.due_at), else_=None if due_in is None else self._db.after(due_in)),
         }
 
+    @changes
     async def disable_webhook(self, webhook_id: UUID, reason: str, failing_for: timedelta | None = None) -> bool:
         """Disables a webhook.
 

@@ -23,6 +23,7 @@ from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.states import OF_IMAGE
 from common.domain.images.embedded import Embedded
 from common.domain.images.image import Original
+from common.ports.store_slots import SlottedStore, changes, reads
 
 _C = IMAGES.c
 # The condition of the index `images_read_due`.
@@ -36,7 +37,7 @@ def earliest_reading() -> ColumnElement[datetime]:
     return _EARLIEST_FIRST.with_only_columns(_C.read_due_at).limit(written_out(1)).scalar_subquery()
 
 
-class EmbeddedStore:
+class EmbeddedStore(SlottedStore):
     """A new image that `needs_reading` is requested from the start. Give each method a few hundred ids at most."""
 
     def __init__(self, database: Database) -> None:
@@ -47,6 +48,7 @@ class EmbeddedStore:
         image_ids = bindparam("of_images", type_=_C.id.type, expanding=True)
         self._locking_free = database.prepared(locking_free(select(_C.id).where(_C.id.in_(image_ids))))
 
+    @changes
     async def record_embedded(self, found: Mapping[UUID, Embedded]) -> list[UUID]:
         """Stores the facts of those images that have none yet, ends their requests, and returns their ids.
 
@@ -59,6 +61,7 @@ class EmbeddedStore:
             changed_ids += await self._db.run(partial(self._record, image_id, found[image_id]), durable=False)
         return changed_ids
 
+    @changes
     async def request_readings(self, image_ids: Collection[UUID]) -> None:
         """Asks the workers to read those of the files that are neither read nor requested."""
         requesting = update(IMAGES).where(_IS_UNREAD, _C.read_due_at.is_(None))
@@ -68,11 +71,13 @@ class EmbeddedStore:
         for image_id in sorted(set(image_ids) - changed_ids):
             await self._db.execute(requesting.where(_C.id == image_id))
 
+    @reads
     async def awaiting_reading(self, image_ids: Collection[UUID]) -> set[UUID]:
         """Returns which of the images still wait to be read."""
         rows = await self._db.execute(select(_C.id, _C.read_due_at).where(_C.id.in_(image_ids), ~_C.deleted))
         return {row.id for row in rows if row.read_due_at}
 
+    @changes
     async def take_due_readings(self, limit: int, hold: timedelta) -> list[Original]:
         """Returns up to `limit` requested files, the earliest first. Nobody else gets them for the time `hold`."""
         due = _EARLIEST_FIRST.where(_C.read_due_at <= self._db.current_time()).limit(written_out(limit))
@@ -80,6 +85,7 @@ class EmbeddedStore:
         rows = await self._db.execute(self._among_free(holding, due))
         return [to_upload(row).original for row in rows.mappings()]
 
+    @changes
     async def give_up_reading(self, image_id: UUID) -> None:
         """Ends a request, and leaves the image without facts."""
         await self._db.execute(update(IMAGES).where(_C.id == image_id).values(read_due_at=None))

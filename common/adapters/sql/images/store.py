@@ -64,11 +64,12 @@ from common.domain.images.rendition import PictureFile
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Viewed
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
+from common.ports.store_slots import SlottedStore, changes, no_slot, reads, searches
 
 _C = IMAGES.c
 
 
-class ImageStore:
+class ImageStore(SlottedStore):
     """The images, whose rows are the only source of truth.
 
     Each method is one transaction, except `resolve_add`.
@@ -91,6 +92,7 @@ class ImageStore:
         self._select_upload = database.prepared(select(IMAGES).where(_C.id == OF_IMAGE, ~_C.deleted))
         self._select_job = database.prepared(selecting_job(is_postgres=database.is_postgres))
 
+    @changes
     async def add(
         self,
         image: Image,
@@ -145,6 +147,7 @@ class ImageStore:
             request = KeyRequest(image, asks_to_replace, has_default_steps, uncovers)
             return await self._add_in_transaction(request, due_in, key, max_stored_bytes, ticket_id)
 
+    @reads
     async def get(self, image_id: UUID) -> Image | None:
         """Returns an image as readers see it."""
         if image_id in self._published:
@@ -154,14 +157,17 @@ class ImageStore:
         images = to_images(await self._db.rows(self._select_image, {"of_image": image_id}))
         return images[0] if images else None
 
+    @reads
     async def upload(self, image_id: UUID) -> Upload | None:
         """Returns an image's upload, without reading its renditions."""
         return first_as(to_upload, await self._db.rows(self._select_upload, {"of_image": image_id}))
 
+    @reads
     async def viewed(self, image_id: UUID) -> Viewed | None:
         """Returns an image with all that decides who may see it."""
         return await self._viewed.by_id(image_id)
 
+    @reads
     async def job(self, job_id: UUID) -> Job | None:
         """Returns one job, without reading the image's others.
 
@@ -169,6 +175,7 @@ class ImageStore:
         """
         return first_as(to_joined_job, await self._db.rows(self._select_job, {"job_id": job_id}))
 
+    @changes
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
         """Applies the change to the image as it is now, and returns the image.
 
@@ -191,6 +198,7 @@ class ImageStore:
         """
         return await self._changer.change(image_id, owner, change)
 
+    @changes
     async def mark_deleted(
         self, image_id: UUID, owner: str | None, due_in: timedelta, spared: Container[UUID] = ()
     ) -> DeletedImage | None:
@@ -205,6 +213,7 @@ class ImageStore:
         """
         return await self._changer.mark_deleted(image_id, owner, due_in, spared)
 
+    @changes
     async def record_takedown(self, hidden_file: HiddenFile, auditor: Auditor | None) -> None:
         """Records a hidden file as taken down, so that none of its images is public from this commit on.
 
@@ -213,6 +222,7 @@ class ImageStore:
         """
         await self._takedowns.record(hidden_file, auditor)
 
+    @changes
     async def end_taken_down(self, hidden_file: HiddenFile, auditor: Auditor | None) -> list[Image]:
         """Ends a batch of a recorded takedown's images, and returns them. Returns none once all have ended.
 
@@ -222,14 +232,17 @@ class ImageStore:
         """
         return await self._takedowns.end_batch(hidden_file, auditor)
 
+    @searches
     async def takedown_traces(self, hidden_file: HiddenFile) -> TakedownTraces:
         """Finds the file's trashed images with their versions, and its deleted copies while their events last."""
         return await find_traces(self._db, hidden_file)
 
+    @searches
     async def bearing_marks(self, mark_ids: Sequence[UUID], limit: int) -> list[UUID]:
         """Returns the image of each rendition with one of these watermarks, up to `limit`. It leaves out the trash."""
         return await bearing_marks(self._db, mark_ids, limit)
 
+    @changes
     async def take_due_deletions(self, limit: int, hold: timedelta) -> list[Deletion]:
         """Returns the deletions that have been due for longest, up to `limit`, and makes them due again after `hold`.
 
@@ -237,10 +250,12 @@ class ImageStore:
         """
         return await self._deletions.take_due(limit, hold)
 
+    @changes
     async def remove(self, deletion_id: UUID) -> None:
         """Forgets a finished deletion, and the deleted image with that id, if there is one."""
         await self._deletions.remove(deletion_id)
 
+    @changes
     async def add_source_copy(self, image: Image) -> bool:
         """Stores a source's copy as `add` does, if its key is free and its finding counts (see `PathStore`).
 
@@ -249,6 +264,7 @@ class ImageStore:
         """
         return await self._copies.add(image)
 
+    @changes
     async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, PictureFile]]) -> list[Image]:
         """Gives images without renditions the placeholders of their variants, as `JobStore.complete` does.
 
@@ -259,6 +275,7 @@ class ImageStore:
         """
         return await self._placeholders.lend_all(pictures, durable=False)
 
+    @changes
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
         """Finds out whether an `add` that ended without a response has stored the image, and returns the image if so.
 
@@ -275,6 +292,7 @@ class ImageStore:
                 await connection.execute(inserting_deletions(self._db), rows)
         return await self.get(image.id)
 
+    @no_slot
     async def check(self) -> None:
         async with self._db.connected() as connection:
             found = await connection.run_sync(current_revision)
@@ -291,6 +309,7 @@ class ImageStore:
                 "database", "it is read-only: a standby, or set to be so", diagnosis=Diagnosis.READ_ONLY_DATABASE
             )
 
+    @reads
     async def oldest_snapshot(self) -> OpenSnapshot | None:
         """Returns the session that delays events, or else holds the oldest row versions.
 

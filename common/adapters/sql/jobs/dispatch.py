@@ -35,6 +35,7 @@ from common.adapters.sql.jobs.states import (
 )
 from common.domain.images.rendition import AskedBy, DelayCode
 from common.domain.jobs.job import Job, JobState
+from common.ports.store_slots import SlottedStore, changes, searches
 
 _C = RENDITIONS.c
 _IN_ORDER = InIndexOrder(RENDITIONS)
@@ -47,7 +48,7 @@ def earliest_due() -> ColumnElement[datetime]:
     return times.order_by(_C.due_at).limit(scheduler.ONE).scalar_subquery()
 
 
-class DispatchStore:
+class DispatchStore(SlottedStore):
     """Every unfinished job has a time at which it is *due*: from then on, the dispatcher sends its message.
 
     A job that waits with a message is left out of that, unless it is quarantined. So no method reads or writes a whole
@@ -58,6 +59,7 @@ class DispatchStore:
         self._db = database
         self._published = published
 
+    @changes
     async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
         """Records that the broker has the job's message, and sets the status to `queued`.
 
@@ -75,6 +77,7 @@ class DispatchStore:
             await self._db.rows(self._marking_others, ids | {"due_in": self._db.due_in(due_in)})
         return queued
 
+    @changes
     async def mark_published(self, image_id: UUID, due_in: timedelta) -> None:
         """Does what `mark_queued` does, for a new image that no worker has claimed yet.
 
@@ -84,6 +87,7 @@ class DispatchStore:
         """
         await self._published.add(image_id, due_in)
 
+    @changes
     async def take_due(self, limit: int, hold: timedelta, *, after_owner: str | None = None) -> list[Job]:
         """Returns the jobs that have been due for longest, up to `limit`, and makes them due again after `hold`.
 
@@ -99,6 +103,7 @@ class DispatchStore:
             return await self._taking_oldest.jobs(parameters)
         return await self._taking_of_next_owner.jobs(parameters | {"after_owner": after_owner})
 
+    @changes
     async def take_waiting(self, waited: timedelta, due_in: timedelta, limit: int) -> list[Job]:
         """Of the `limit` jobs with the lowest turns, returns those whose message was sent at least `waited` ago.
 
@@ -110,6 +115,7 @@ class DispatchStore:
         is_late = is_in(JobState.QUEUED) & (_C.queued_at <= self._db.after(-waited))
         return await self._change(first, is_late, **queued_columns(self._db, self._db.after(due_in)))
 
+    @changes
     async def make_stranded_due(self, limit: int) -> None:
         """Makes jobs due whose message is stale, and whose image has no job with a turn.
 
@@ -133,6 +139,7 @@ class DispatchStore:
             while has_more:
                 has_more = bool(await self._change(first, is_stranded, **delayed_columns(now)))
 
+    @changes
     async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
         """Makes up to `limit` jobs due that would still pause for `longer_than` after an outage.
 
@@ -153,6 +160,7 @@ class DispatchStore:
         )
         return len(ended)
 
+    @changes
     async def end_pauses(self, *job_ids: UUID) -> list[Job]:
         """Makes jobs that pause before a retry due now, and returns them.
 
@@ -161,6 +169,7 @@ class DispatchStore:
         ids = select(_C.id).where(_C.id.in_(job_ids))
         return await self._change(ids, is_pausing(self._db), due_at=self._db.current_time(), version=_C.version + 1)
 
+    @searches
     async def waiting_for_others(self, image_id: UUID) -> list[UUID]:
         """Returns the ids of the image's jobs that pause until another of its jobs ends."""
         return [row["id"] for row in await self._db.rows(self._waiting_for_others, {"of_image": image_id})]
@@ -175,6 +184,7 @@ class DispatchStore:
         chosen = select(rows.with_for_update(skip_locked=True).cte("chosen"))
         return await change_jobs(self._db, update(RENDITIONS).where(is_one_of(self._db, chosen)).values(values))
 
+    @changes
     async def make_all_due(self) -> int:
         """Makes every unfinished job due now, except those that wait with a message, and returns how many.
 

@@ -20,18 +20,20 @@ from common.domain.jobs.figures import Figures
 from common.domain.jobs.job import Job
 from common.domain.jobs.job_selection import JobPosition
 from common.domain.jobs.report import GONE_AFTER, KEEP_REPORTS_FOR, ListedState, Report
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _REPORTS = WORKER_REPORTS.c
 _REPORT_FIELDS = [field.name for field in fields(Report)]
 
 
-class ReportStore:
+class ReportStore(SlottedStore):
     """Keeps one row for each worker and minute, with the worker's last report of that minute."""
 
     def __init__(self, database: Database) -> None:
         self._db = database
         self._seen_locked_at: datetime | None = None
 
+    @changes
     async def save_report(self, report: Report) -> None:
         """Stores the report with one statement.
 
@@ -39,17 +41,20 @@ class ReportStore:
         """
         await self._db.rows(self._upsert_report, asdict(report), durable=False)
 
+    @reads
     async def live_reports(self, within: timedelta) -> list[Report]:
         """Returns each worker's last report, if it is this recent and the worker hasn't stopped."""
         is_recent = _REPORTS.seen_at > self._db.after(-within)
         rows = await self._db.execute(_select_last_reports().where(is_recent, ~_REPORTS.has_stopped))
         return [_to_report(row) for row in rows.mappings()]
 
+    @changes
     async def forget_reports(self) -> None:
         """Deletes the reports that are older than KEEP_REPORTS_FOR."""
         is_expired = _REPORTS.seen_at < self._db.after(-KEEP_REPORTS_FOR)
         await self._db.execute(delete(WORKER_REPORTS).where(is_expired))
 
+    @searches
     async def list_jobs(
         self, state: ListedState, owner: str | None, start: JobPosition | None, limit: int
     ) -> dict[JobPosition, Job]:
@@ -59,6 +64,7 @@ class ReportStore:
         """
         return await list_jobs(self._db, state, owner, start, limit)
 
+    @searches
     async def figures(self) -> Figures:
         """Reads the figures, also on a replica.
 

@@ -32,9 +32,10 @@ from common.adapters.sql.jobs.states import (
 from common.domain.images.rendition import Cause, Failure, Result
 from common.domain.jobs.completion import Completion, EndedJob
 from common.domain.jobs.job import Job, Lane
+from common.ports.store_slots import SlottedStore, changes, reads
 
 
-class JobStore:
+class JobStore(SlottedStore):
     """Each method is one transaction, except `claim_batch` and `cancel`.
 
     A job *waits* from `add`, `add_rendition` or `mark_queued` until it is claimed, unless it is quarantined. It then
@@ -55,6 +56,7 @@ class JobStore:
         self._next_claim = cache(partial(NextClaim, db))
         self._completing = cache(lambda size: JobChange(db, completing_batch(db, size)))
 
+    @changes
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:
         """Claims a job for a worker: sets the status to `processing`, and the next fence.
 
@@ -66,6 +68,7 @@ class JobStore:
         claimed = await self._claiming.jobs({"job_id": job_id, "due_in": self._db.due_in(lease)})
         return claimed[0] if claimed else None
 
+    @changes
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         """Claims the upload's other renditions that wait, for the worker that has claimed `job`.
 
@@ -74,6 +77,7 @@ class JobStore:
         parameters = {"job_id": job.id, "of_image": job.image_id, "due_in": self._db.due_in(lease)}
         return await self._claiming_others.jobs(parameters)
 
+    @changes
     async def claim_batch(
         self, lease: timedelta, lane: Lane | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
     ) -> list[Job]:
@@ -99,16 +103,19 @@ class JobStore:
         claim = self._next_claim(of_lane=bool(lane), with_followers=bool(max_seconds))
         return await claim.run(parameters)
 
+    @reads
     async def next_lanes(self) -> list[Lane]:
         """Returns the lanes that have one of the lowest NEXT_TURNS turns, in the order of their first."""
         rows = await self._db.rows(self._next_lanes, {})
         return [scheduler.lane_named(row["account"]) for row in rows]
 
+    @changes
     async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
         """Extends the lease to `lease` from now."""
         renewed = await self._db.execute(fenced(job_id, fence).values(due_at=self._db.after(lease)))
         return renewed.rowcount > 0
 
+    @changes
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
         """Stores the result, and sets the status to `completed`.
 
@@ -129,6 +136,7 @@ class JobStore:
         parameters = {"job_id": job_id, "of_fence": fence}
         return await end_replacement_job(self._db, job_id, completing(self._db), parameters, result)
 
+    @changes
     async def complete_batch(self, batch: Sequence[Completion]) -> dict[UUID, EndedJob]:
         """Completes up to MAX_BATCH jobs as `complete` does, and returns them by their ids.
 
@@ -142,6 +150,7 @@ class JobStore:
             ended[job.id] = EndedJob(job, affected)
         return ended
 
+    @changes
     async def fail(
         self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None
     ) -> EndedJob | None:
@@ -158,6 +167,7 @@ class JobStore:
         # As in `complete`, the job may belong to a replacement.
         return await end_replacement_job(self._db, job_id, statement, parameters={})
 
+    @changes
     async def release(
         self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None
     ) -> list[Job]:
@@ -168,6 +178,7 @@ class JobStore:
         """
         return await change_jobs(self._db, releasing(self._db, claimed, due_in, error))
 
+    @changes
     async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: Cause, *, outage: bool) -> Job | None:
         """Ends an attempt that had no result: stores the error, and sets the status to `queued`.
 
@@ -175,6 +186,7 @@ class JobStore:
         """
         return await change_job(self._db, requeueing(self._db, job_id, fence, due_in, error, outage=outage))
 
+    @changes
     async def finish(self, job_id: UUID, fence: int) -> None:
         """Records that a final job needs nothing more: it is never due again.
 
@@ -182,6 +194,7 @@ class JobStore:
         """
         await self._db.execute(finishing(job_id, fence))
 
+    @changes
     async def cancel(self, *job_ids: UUID) -> list[Job]:
         """Fails waiting and delayed jobs with CANCELLATION, and returns them.
 
@@ -190,6 +203,7 @@ class JobStore:
         """
         return await cancel(self._db, job_ids)
 
+    @changes
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
         """Sets failed jobs back to `queued`, due now, with 0 attempts, the next fence and `is_retried`.
 

@@ -32,6 +32,7 @@ from common.domain.images.entry import Entry
 from common.domain.jobs.due_work import DueWork
 from common.domain.sources.variant import VariantId
 from common.domain.wrong_clock import RetentionClock
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _C = IMAGES.c
 _R = RENDITIONS.c
@@ -45,12 +46,13 @@ _COUNTED_ROWS = text(
 )
 
 
-class Upkeep:
+class Upkeep(SlottedStore):
     """Each method is one transaction."""
 
     def __init__(self, database: Database) -> None:
         self._db = database
 
+    @searches
     async def scan(self, after: UUID | None, limit: int) -> Sequence[Entry]:
         """Returns up to `limit` entries of images and jobs in the order of their ids, the oldest first."""
         renditions = select(RENDITIONS).order_by(_R.id).limit(limit)
@@ -68,6 +70,7 @@ class Upkeep:
             entries.append(Entry(original=to_upload(row).original, job=None, created_at=row["created_at"]))
         return sorted(entries, key=lambda entry: entry.id)[:limit]
 
+    @searches
     async def scan_deletions(self, after: UUID | None, limit: int) -> Sequence[UUID]:
         """Returns the ids of up to `limit` unfinished deletions, in order."""
         ids = select(DELETIONS.c.id).order_by(DELETIONS.c.id).limit(limit)
@@ -75,6 +78,7 @@ class Upkeep:
             ids = ids.where(DELETIONS.c.id > after)
         return (await self._db.scan(ids)).scalars().all()
 
+    @searches
     async def scan_variants(self, after: VariantId | None, limit: int) -> Sequence[VariantId]:
         """Returns up to `limit` recorded variants in the order of their ids, also of images that are gone."""
         key = VARIANTS.c.image_id, VARIANTS.c.name
@@ -83,14 +87,17 @@ class Upkeep:
             rows = rows.where(tuple_(*key) > tuple(after))
         return [VariantId(row.image_id, row.name) for row in await self._db.scan(rows)]
 
+    @searches
     async def pinned(self, image_ids: Collection[UUID]) -> set[UUID]:
         """Returns which of these images are pinned."""
         return set((await self._db.scan(select(_C.id).where(_C.id.in_(image_ids), IS_PINNED))).scalars())
 
+    @searches
     async def known_images(self, image_ids: Collection[UUID]) -> set[UUID]:
         """Returns which of these images exist, also in the trash, and aren't marked as deleted."""
         return set((await self._db.scan(select(_C.id).where(_C.id.in_(image_ids), ~_C.deleted))).scalars())
 
+    @searches
     async def deleted_images(self, image_ids: Collection[UUID]) -> set[UUID]:
         """Returns which of these images were deleted, as far as their events are still kept.
 
@@ -100,11 +107,13 @@ class Upkeep:
         deleted = select(events.image_id).where(events.type == EventType.IMAGE_DELETED, events.image_id.in_(image_ids))
         return set((await self._db.scan(deleted)).scalars())
 
+    @searches
     async def trashed_before(self, before: datetime, limit: int) -> Sequence[UUID]:
         """Returns up to `limit` images that have been in the trash since before that time, the earliest first."""
         oldest = select(_C.id).where(IN_TRASH, _C.trashed_at < before).order_by(_C.trashed_at).limit(limit)
         return (await self._db.execute(oldest)).scalars().all()
 
+    @changes
     async def purge(self, image_id: UUID, before: datetime) -> DeletedImage | None:
         """Marks the image for deletion, due now, if it was trashed before `before`.
 
@@ -115,6 +124,7 @@ class Upkeep:
                 self._db, connection, (_C.id == image_id) & (_C.trashed_at < before), timedelta(0)
             )
 
+    @changes
     async def forget_expired_keys(self, limit: int) -> int:
         """Deletes up to `limit` expired idempotency keys, and returns how many."""
         # Locked, because an upload may be taking one of them at this moment.
@@ -129,6 +139,7 @@ class Upkeep:
         # Python's sqlite3 counts no rows of a statement that begins with a CTE.
         return len((await self._db.execute(forgotten.returning(KEYS.c.image_id))).all())
 
+    @changes
     async def forget_deliveries(self, keep_for: timedelta, limit: int) -> int:
         """Deletes up to `limit` deliveries of events that are older than `keep_for`, and returns how many."""
         columns = DELIVERIES.c
@@ -140,6 +151,7 @@ class Upkeep:
         forgotten = delete(DELIVERIES).where(tuple_(columns.webhook_id, columns.event_id).in_(old))
         return (await self._db.execute(forgotten)).rowcount
 
+    @changes
     async def remove_rollback_files(self, before: datetime) -> list[Path]:
         """Removes the rollback files that a single server saved before that time for its upgrades.
 
@@ -147,6 +159,7 @@ class Upkeep:
         """
         return await self._db.remove_rollback_files(before)
 
+    @changes
     async def claim_chore(self, name: str, every: timedelta) -> bool:
         """Returns True to one caller in each period of length `every`, so that one of many workers does the chore.
 
@@ -165,11 +178,13 @@ class Upkeep:
         )
         return (await self._db.execute(claiming)).one_or_none() is not None
 
+    @reads
     async def retention_clock(self) -> RetentionClock | None:
         """Returns the state that was set last, or None for a new database."""
         row = (await self._db.execute(select(RETENTION_CLOCK))).first()
         return RetentionClock(row.ran_at, row.paused_at) if row else None
 
+    @changes
     async def set_retention_clock(self, clock: RetentionClock) -> None:
         """Replaces the state.
 
@@ -179,10 +194,12 @@ class Upkeep:
         adding = self._db.insert(RETENTION_CLOCK).values(id=1, **times)
         await self._db.execute(adding.on_conflict_do_update(index_elements=[RETENTION_CLOCK.c.id], set_=times))
 
+    @reads
     async def estimated_rows(self) -> int:
         """Returns about how many jobs and variants there are."""
         return int((await self._db.scan(_ESTIMATED_ROWS if self._db.is_postgres else _COUNTED_ROWS)).scalar_one())
 
+    @searches
     async def due_work(self) -> set[DueWork]:
         """Returns which kinds of work there are now.
 
@@ -209,6 +226,7 @@ class Upkeep:
         columns: list[ColumnElement[Any]] = [condition.label(kind.value) for kind, condition in conditions.items()]
         return self._db.prepared(select(*columns))
 
+    @reads
     async def now(self) -> datetime:
         """Returns the time by the database's clock."""
         clock = type_coerce(self._db.current_time(), UtcDateTime()).label("now")

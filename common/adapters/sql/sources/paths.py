@@ -33,6 +33,7 @@ from common.domain.images.image import Image, OriginCopy, Upload
 from common.domain.sources.fetch import Finding
 from common.domain.sources.path_state import PathState
 from common.domain.sources.source import DIGEST_MARK
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _C = IMAGES.c
 # A sample is drawn from this many copies at most.
@@ -50,7 +51,7 @@ class Committed(NamedTuple):
     is_refused: bool = False
 
 
-class PathStore:
+class PathStore(SlottedStore):
     """Records what fetches have found at each path, and when it was purged.
 
     A finding *counts* unless its path was purged since the fetch began, or a fetch that began later has found something
@@ -70,6 +71,7 @@ class PathStore:
         self._selecting_refused = database.prepared(select(REFUSED_OF_SIZE.subquery()))
         self._selecting_remembered = database.prepared(REMEMBERED)
 
+    @reads
     async def look_up(self, owner: str, key: str) -> PathState:
         """Reads the path's state in one query."""
         (row,) = await self._db.rows(self._looking_up, _of_path(owner, key))
@@ -84,6 +86,7 @@ class PathStore:
             has_labels=upload is not None and upload.is_pinned_by_labels(),
         )
 
+    @reads
     async def refused_hashes(self, owner: str, key: str, size_bytes: int | None) -> set[str]:
         """Returns the hashes of the files of this size that the path refuses. Without a size, those it remembers."""
         if size_bytes is None:
@@ -92,6 +95,7 @@ class PathStore:
             rows = await self._db.rows(self._selecting_refused, _of_path(owner, key) | {"of_size": size_bytes})
         return {row["sha256"] for row in rows}
 
+    @reads
     async def is_closed(self, owner: str, key: str | None, sha256: str) -> bool:
         """Whether a repeated import of this file would publish what its owner has closed.
 
@@ -103,10 +107,12 @@ class PathStore:
         """
         return await repeated_imports.is_closed(self._db, owner, key, sha256)
 
+    @changes
     async def forget_closed(self, owner: str, key: str) -> None:
         """Lets the path show the files again that were closed there."""
         await closed_files.forget_path(self._db, owner, key)
 
+    @changes
     async def commit(self, finding: Finding) -> Committed | None:
         """Applies a finding to the copy that has the key, in one transaction.
 
@@ -129,6 +135,7 @@ class PathStore:
             checking = update(IMAGES).where(_C.id == holder.id).values(copy_columns(finding.applied_to(holder)))
             return Committed(to_upload((await connection.execute(checking.returning(IMAGES))).mappings().one()))
 
+    @searches
     async def sample_copies(self, owner: str, key_prefix: str, lookback: timedelta, limit: int) -> list[Upload]:
         """Returns up to `limit` copies under the prefix whose origin has shown them within `lookback`, at random.
 
@@ -146,6 +153,7 @@ class PathStore:
         drawn = select(candidates.limit(_CANDIDATES).subquery()).order_by(func.random()).limit(limit)
         return [to_upload(row) for row in (await self._db.scan(select(IMAGES).where(_C.id.in_(drawn)))).mappings()]
 
+    @changes
     async def note_purge(self, owner: str, key: str) -> None:
         """Records that the path is purged now, with its copies by query or by spelling.
 
@@ -155,6 +163,7 @@ class PathStore:
         again = {"purged_at": this_moment(self._db)}
         await self._db.execute(adding.on_conflict_do_update(index_elements=[PURGES.c.key_digest], set_=again))
 
+    @changes
     async def mark_purged(self, image_id: UUID, copy: OriginCopy) -> None:
         """Stores the state of a purged copy.
 
@@ -163,6 +172,7 @@ class PathStore:
         is_shown = IS_COPY & ~_C.copy_is_hidden & ~_C.deleted
         await self._db.execute(update(IMAGES).where(_C.id == image_id, is_shown).values(copy_columns(copy)))
 
+    @changes
     async def forget_paths(self, fetches_kept: timedelta, purges_kept: timedelta, limit: int) -> int:
         """Forgets up to `limit` old fetches, and as many old purges.
 

@@ -17,6 +17,7 @@ from common.adapters.sql.sources.eviction import TODAY, least_used_copies, raise
 from common.adapters.sql.sources.tables import VARIANTS
 from common.domain.images.image import Image
 from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, VariantUse, least_used
+from common.ports.store_slots import SlottedStore, changes, searches
 
 _C = VARIANTS.c
 _IMAGE_ID = bindparam("of_image", type_=_C.image_id.type)
@@ -47,7 +48,7 @@ class Freed:
     copies: list[Image]
 
 
-class VariantStore:
+class VariantStore(SlottedStore):
     """Records what each source has stored and how much it is used, and evicts the least used.
 
     Only evictions of rows wait for the disk. common/domain/sources/variant.py explains the use score.
@@ -73,6 +74,7 @@ class VariantStore:
         )
         self._marking_used = database.prepared(eviction.marking_used())
 
+    @changes
     async def record(
         self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int
     ) -> Recorded:
@@ -100,6 +102,7 @@ class VariantStore:
         await self.remove(evicted)
         return Recorded(orphans, evicted)
 
+    @changes
     async def mark_used(self, source: str, image_ids: Collection[UUID], today: int) -> None:
         """Increases the use score of these copies.
 
@@ -111,12 +114,14 @@ class VariantStore:
             self._marking_used, {"of_source": source, "of_images": list(image_ids), "today": today}, durable=False
         )
 
+    @searches
     async def charged_bytes(self, source: str) -> int:
         """Returns the bytes of all that is charged to the source."""
         own = select(func.coalesce(func.sum(_C.size_bytes), 0)).where(_C.source == source)
         both = select(own.scalar_subquery() + eviction.adding_up(source).scalar_subquery())
         return int((await self._db.scan(both)).scalar_one())
 
+    @changes
     async def free_bytes(self, source: str, wanted_bytes: int, limit: int) -> Freed:
         """Evicts up to `limit` of the source's entries, until `wanted_bytes` are freed.
 
@@ -132,10 +137,12 @@ class VariantStore:
         copies = [each.image for each in dropped if each]
         return Freed(sum(row.size_bytes for row in chosen), variants, copies)
 
+    @searches
     async def of_image(self, image_id: UUID) -> list[VariantId]:
         """Returns the recorded variants of an image, also of a deleted one."""
         return [VariantId(image_id, row["name"]) for row in await self._db.rows(self._of_image, {"of_image": image_id})]
 
+    @changes
     async def remove(self, variants: Collection[VariantId]) -> None:
         """Forgets these variants."""
 

@@ -15,6 +15,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Upload
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _H = HIDDEN_FILES.c
 _BINDS_IMAGE = (_H.owner == bindparam("file_owner", type_=Text)) | (_H.binds_all & bindparam("is_copy", type_=Boolean))
@@ -27,7 +28,7 @@ FORBIDDING_ID = _FORBIDDING.with_only_columns(_H.image_id).scalar_subquery()
 HAS_HIDDEN_FILE = exists().where(_H.owner == IMAGES.c.owner, _H.sha256 == IMAGES.c.sha256)
 
 
-class HiddenFileStore:
+class HiddenFileStore(SlottedStore):
     """The files that must not come back into an account.
 
     `ImageStore.add` and `ImageStore.change` refuse them, and a waiting replacement with such a file gets no key.
@@ -38,22 +39,26 @@ class HiddenFileStore:
     def __init__(self, database: Database) -> None:
         self._db = database
 
+    @changes
     async def add_hidden_file(self, hidden_file: HiddenFile) -> None:
         """Stores the record, unless its image has one already."""
         await self._db.execute(self._db.insert(HIDDEN_FILES).values(asdict(hidden_file)).on_conflict_do_nothing())
 
+    @reads
     async def hidden_file(self, image_id: UUID) -> HiddenFile | None:
         """Returns the record of this image."""
         result = await self._db.execute(select(HIDDEN_FILES).where(_H.image_id == image_id))
         row = result.mappings().one_or_none()
         return None if row is None else HiddenFile(**row)
 
+    @reads
     async def blocking(self, owner: str, key: str) -> HiddenFile | None:
         """Returns the record of a takedown that has blocked the path of this image key."""
         result = await self._db.execute(select(HIDDEN_FILES).where(_H.key == key, _H.owner == owner).limit(1))
         row = result.mappings().one_or_none()
         return None if row is None else HiddenFile(**row)
 
+    @searches
     async def list_hidden_files(self, owner: str | None, *, after: UUID | None, limit: int) -> Sequence[HiddenFile]:
         """Returns the owner's records (None: everybody's) in the order of their image ids, beginning behind `after`."""
         query = select(HIDDEN_FILES).order_by(_H.image_id).limit(limit)
@@ -62,6 +67,7 @@ class HiddenFileStore:
         result = await self._db.execute(query.where(_H.image_id > after) if after else query)
         return [HiddenFile(**row) for row in result.mappings()]
 
+    @changes
     async def remove_hidden_file(self, hidden_file: HiddenFile, *, with_admins: bool = True) -> None:
         """Removes the record, and the owner's others with the same hash. Those that `binds_all` only `with_admins`."""
         is_same = _H.sha256 == hidden_file.sha256 if hidden_file.sha256 else _H.image_id == hidden_file.image_id

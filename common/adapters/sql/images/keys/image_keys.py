@@ -54,6 +54,7 @@ from common.domain.jobs.job import Job
 from common.domain.sources.fetch import Finding
 from common.domain.visibility.uncovering import hides_more_of_same_file
 from common.domain.wrong_clock import is_far_ahead
+from common.ports.store_slots import SlottedStore, changes, reads
 
 _C = IMAGES.c
 _R = RENDITIONS.c
@@ -77,17 +78,19 @@ class _Acceptance(NamedTuple):
     time: datetime
 
 
-class ImageKeyStore:
+class ImageKeyStore(SlottedStore):
     """Finds images by their keys. common/domain/images/image_keys.py decides which image gets a key."""
 
     def __init__(self, database: Database) -> None:
         self._db = database
 
+    @reads
     async def by_key(self, owner: str, key: str) -> Upload | None:
         """Returns the owner's image with this key, without reading its renditions."""
         row = first_or_none(await self._db.rows(self._select_holder, {"of_owner": owner, "of_key": key}))
         return None if row is None else to_upload(row)
 
+    @reads
     async def versions(self, owner: str, key: str, limit: int, *, trashed: bool) -> list[Upload]:
         """Returns up to `limit` of the owner's uploads that have lost this key or wait for it, the newest first.
 
@@ -108,29 +111,34 @@ class ImageKeyStore:
         result = await self._db.scan(query.order_by(ids.c.id.desc()).limit(limit))
         return [to_upload(row) for row in result.mappings()]
 
+    @reads
     async def trashed_with(self, image_id: UUID) -> list[Image]:
         """Returns the earlier versions that are in the trash because this image was trashed or deleted."""
         async with self._db.connected() as connection:
             image_ids = await connection.scalars(trashed_with(image_id).with_only_columns(_C.id))
             return await read_images(connection, image_ids.all())
 
+    @reads
     async def earlier_versions(self, image: Image) -> list[Upload]:
         """Returns the uploads that are earlier versions of this image, also those in the trash, the oldest first."""
         async with self._db.connected() as connection:
             return await read_versions(self._db, connection, image)
 
+    @reads
     async def waiting_uploads(self, owner: str, key: str) -> list[Upload]:
         """Returns the owner's uploads that are to replace the image with this key, also those that have failed."""
         query = select(IMAGES).where(WANTS_KEY, _C.wanted_key == key, is_owned_by(owner), ~IS_COPY)
         result = await self._db.execute(query)
         return [to_upload(row) for row in result.mappings()]
 
+    @reads
     async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
         """Returns the owner's copies that take this key once a worker has decoded them."""
         query = select(IMAGES).where(WANTS_KEY, _C.wanted_key == key, is_owned_by(owner), IS_COPY)
         result = await self._db.execute(query)
         return [to_upload(row) for row in result.mappings()]
 
+    @changes
     async def mark_linked(self, image_id: UUID) -> bool:
         """Records that a link to a copy was issued, or that the copy is a watermark.
 
@@ -142,11 +150,13 @@ class ImageKeyStore:
             await connection.execute(self._db.insert(LINKED_COPIES).values(image_id=image_id).on_conflict_do_nothing())
         return True
 
+    @reads
     async def is_pinned(self, image_id: UUID) -> bool:
         """Returns whether `discard_copy` would keep this copy."""
         result = await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))
         return result.scalar() is not None
 
+    @changes
     async def discard_copy(self, image_id: UUID) -> Image | None:
         """Marks a copy as deleted, due now, and returns it.
 

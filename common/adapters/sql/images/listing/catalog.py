@@ -51,6 +51,7 @@ from common.domain.images.list_filter import PAGE_ROWS, AnyOf, ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
 from common.domain.jobs.job_selection import JobSelection
+from common.ports.store_slots import SlottedStore, searches
 
 _C = IMAGES.c
 _R = RENDITIONS.c
@@ -74,7 +75,7 @@ class _Search:
         return not self.is_narrow and self.wanted.status in (None, ImageStatus.COMPLETED)
 
 
-class Catalog:
+class Catalog(SlottedStore):
     """Lists and sums up images. It only reads."""
 
     def __init__(self, database: Database, published: PublishedBatch) -> None:
@@ -82,6 +83,7 @@ class Catalog:
         self._published = published
         self._index = SearchIndex(is_postgres=database.is_postgres)
 
+    @searches
     async def page(
         self, wanted: ListFilter, *, before: UUID | None, limit: int, before_taken: str = ""
     ) -> Sequence[Image]:
@@ -111,6 +113,7 @@ class Catalog:
                 rows = await self._find(connection, search)
             return await _with_renditions(connection, rows)
 
+    @searches
     async def folders(
         self, *, owner: str | None, key_prefix: str, after: str | None, limit: int, with_keys: bool = False
     ) -> Sequence[str]:
@@ -125,6 +128,7 @@ class Catalog:
             find = entries_in if with_keys else folders_in
             return await find(connection, owner, key_prefix, after, limit)
 
+    @searches
     async def tag_counts(
         self, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
     ) -> Sequence[tuple[str, int]]:
@@ -135,6 +139,7 @@ class Catalog:
         statement = counted_tags(owner, after, limit, earlier=earlier, is_postgres=self._db.is_postgres)
         return [(row.tag, row.images) for row in await self._db.scan(statement)]
 
+    @searches
     async def uploads_by_id(self, image_ids: Sequence[UUID]) -> Sequence[tuple[Upload, datetime]]:
         """Returns the upload of each of these images that exists, and when it was created, in any order.
 
@@ -143,6 +148,7 @@ class Catalog:
         rows = await self._db.scan(select(IMAGES).where(_C.id.in_(image_ids), ~_C.deleted))
         return [(to_upload(row), row["created_at"]) for row in rows.mappings()]
 
+    @searches
     async def candidate_ids(self, selection: ImageSelection, *, before: UUID | None, limit: int) -> list[UUID]:
         """Returns up to `limit` ids before that one, newest first. Fewer mean that none follow.
 
@@ -151,6 +157,7 @@ class Catalog:
         async with self._db.scanning() as connection:
             return await candidate_ids(connection, selection, before, limit)
 
+    @searches
     async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
         """Returns these images' jobs at one moment, also those of links, in any order.
 
@@ -163,6 +170,7 @@ class Catalog:
             jobs += to_jobs(to_upload(image_row), rendition_rows)
         return jobs
 
+    @searches
     async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
         """Returns each of these images that exists, in any order.
 
@@ -171,6 +179,7 @@ class Catalog:
         async with self._db.scanning() as connection:
             return await read_images(connection, list(dict.fromkeys(image_ids)))
 
+    @searches
     async def job_ids(
         self, selection: JobSelection, *, before: UUID | None, limit: int
     ) -> tuple[list[UUID], UUID | None]:
@@ -180,6 +189,7 @@ class Catalog:
         """
         return await select_ids(self._db, selection, before, limit)
 
+    @searches
     async def failures(
         self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None
     ) -> Sequence[Job]:
@@ -199,6 +209,7 @@ class Catalog:
         rows = await self._db.scan(failed.order_by(_R.id.desc()).limit(limit))
         return [to_joined_job(row) for row in rows.mappings()]
 
+    @searches
     async def bytes_under(self, owner: str, key_prefix: str, at_least: int) -> int:
         """Returns the size of all originals whose keys begin with the prefix.
 
@@ -207,6 +218,7 @@ class Catalog:
         async with self._db.scanning() as connection:
             return await bytes_under(connection, owner, key_prefix, at_least)
 
+    @searches
     async def usage(self, owner: str) -> Usage:
         async with self._db.scanning() as connection:
             return await usage_of(connection, owner)

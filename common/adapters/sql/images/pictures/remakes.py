@@ -20,6 +20,7 @@ from common.adapters.sql.images.tables import IMAGES, RENDITIONS, RETIRED_RESULT
 from common.adapters.sql.jobs.states import JOB_ID, OF_IMAGE
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.rendition import Priority
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _I = IMAGES.c
 _C = RENDITIONS.c
@@ -29,7 +30,7 @@ LOCKING_IMAGE = locking(select(IMAGES).where(_I.id == OF_IMAGE, ~_I.deleted))
 LOCKING_RENDITIONS = select(RENDITIONS).where(_C.image_id == OF_IMAGE).order_by(*UPLOAD_FIRST).with_for_update()
 
 
-class RemakeStore:
+class RemakeStore(SlottedStore):
     """Stores what image_edit.py and remake.py in common/domain/images decide."""
 
     def __init__(self, database: Database) -> None:
@@ -40,6 +41,7 @@ class RemakeStore:
         self._quota = QuotaCheck(db)
         self._retired_of = db.prepared(select(_R.key).where(_R.image_id == JOB_ID))
 
+    @changes
     async def edit(
         self,
         image_id: UUID,
@@ -76,19 +78,23 @@ class RemakeStore:
             raise outcome
         return outcome
 
+    @searches
     async def retired(self, keys: Collection[str]) -> set[str]:
         """Returns those of a few hundred keys that are retired results."""
         return set((await self._db.scan(select(_R.key).where(_R.key.in_(keys)))).scalars())
 
+    @reads
     async def retired_of(self, image_id: UUID) -> list[str]:
         """Returns the keys of an image's retired results."""
         return [row["key"] for row in await self._db.rows(self._retired_of, {"job_id": image_id})]
 
+    @searches
     async def retired_for(self, age: timedelta, limit: int) -> list[str]:
         """Returns the keys of results that were retired at least so long ago."""
         oldest = select(_R.key).where(_R.retired_at <= self._db.after(-age)).order_by(_R.retired_at).limit(limit)
         return list((await self._db.execute(oldest)).scalars())
 
+    @changes
     async def forget_retired(self, keys: Collection[str]) -> None:
         """Call this after their objects are deleted."""
         await self._db.execute(delete(RETIRED_RESULTS).where(_R.key.in_(keys)))

@@ -28,6 +28,7 @@ from common.domain.images.rendition import Rendition
 from common.domain.images.window import Window
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Standing
+from common.ports.store_slots import SlottedStore, changes, reads
 
 # Points a name at the rendition, in the transaction that has stored or found it.
 GiveName = Callable[[ImageEdit, Rendition], None]
@@ -45,7 +46,7 @@ class LinkedRendition(NamedTuple):
     standing: Standing
 
 
-class RenditionStore:
+class RenditionStore(SlottedStore):
     """Each method is one transaction."""
 
     def __init__(self, database: Database, limiter: OwnerLimiter) -> None:
@@ -65,6 +66,7 @@ class RenditionStore:
         )
         self._selecting_any = database.prepared(select(RENDITIONS).where(_IS_THE_RENDITION))
 
+    @changes
     async def add_rendition(
         self,
         new: Job,
@@ -119,6 +121,7 @@ class RenditionStore:
                     job = edit.jobs[named.id]
         return job
 
+    @changes
     async def retry_renditions(
         self, upload: Original, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
     ) -> list[Job]:
@@ -141,6 +144,7 @@ class RenditionStore:
             changing = retrying(self._db, _C.id.in_(ids)).values(reserved_bytes=sizes)
             return await change_jobs_in(self._db, connection, changing)
 
+    @reads
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         """Returns an image's rendition with this canonical processing.
 
@@ -149,6 +153,7 @@ class RenditionStore:
         row = first_or_none(await self._db.rows(self._selecting, {"of_image": image_id, "of_processing": processing}))
         return None if row is None or row["trashed_at"] else to_rendition(row, row["filename"])
 
+    @reads
     async def linked(self, image_id: UUID, processing: str) -> LinkedRendition | None:
         """Returns the same rendition in one query, also while the image is in the trash."""
         parameters = {"of_image": image_id, "of_processing": processing}
