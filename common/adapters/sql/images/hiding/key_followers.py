@@ -5,6 +5,7 @@ versions), and those that will take it once they are processed (waiting replacem
 """
 
 from collections.abc import Sequence
+from typing import Any
 from uuid import UUID
 
 from sqlalchemy import ColumnElement, TextClause, select, tuple_
@@ -31,7 +32,7 @@ async def lock_followers(connection: AsyncConnection, images: Sequence[Upload]) 
 
 
 async def _lock_by_key(
-    connection: AsyncConnection, key: ColumnElement[str], is_in_index: TextClause, holders: _Holders
+    connection: AsyncConnection, key: ColumnElement[Any], is_in_index: TextClause, holders: _Holders
 ) -> dict[UUID, UUID]:
     """Locks the uploads whose column `key` has a holder's key. `is_in_index` is the condition of its partial index."""
     if not holders:
