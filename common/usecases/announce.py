@@ -11,16 +11,17 @@ from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, LOST_NOTIFI
 from common.ports import Ports
 
 
-async def announce(ports: Ports, job: Job) -> Image | None:
+async def announce(ports: Ports, job: Job, *, is_outdated: bool = False) -> Image | None:
     """Updates the cache and wakes readers. Returns the image as it is now, if it has cached that.
 
-    Call this after every change that a reader can see, with the job that has changed.
+    Call this after every change that a reader can see, with the job that has changed. If the job was read before
+    the change, it `is_outdated`, and the image is read again.
 
     When the cache is unavailable, readers see the old state until its entry expires, and waiting readers poll for
     changes.
     """
     # Renditions that only a link asked for aren't cached.
-    image = None if job.rendition.asked_by is AskedBy.LINK else await _update_cache(ports, job)
+    image = None if job.rendition.asked_by is AskedBy.LINK else await _update_cache(ports, job, is_outdated=is_outdated)
     if job.has_outcome:
         await notify(ports, job.image_id)
     return image
@@ -66,9 +67,10 @@ async def notify(ports: Ports, image_id: UUID) -> None:
         log.debug("waiting readers not notified", reason=error.reason)
 
 
-async def _update_cache(ports: Ports, job: Job) -> Image | None:
+async def _update_cache(ports: Ports, job: Job, *, is_outdated: bool) -> Image | None:
+    known = None if is_outdated else job.image
     try:
-        seen = job.image or await ports.images.get(job.image_id)
+        seen = known or await ports.images.get(job.image_id)
         if seen is not None:
             await ports.cache.put(seen)
     except Unavailable as error:

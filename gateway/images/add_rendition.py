@@ -272,8 +272,7 @@ async def add_rendition(
 
 
 async def _announce_name(ports: Ports, job: Job) -> None:
-    # The job doesn't know the new name, so the image has to be read again.
-    image = await announce(ports, replace(job, upload=None))
+    image = await announce(ports, job, is_outdated=True)  # the job doesn't know the new name
     if not job.has_outcome:  # gateways remember what a path must hide, and the name may have changed that
         await notify(ports, job.image_id)
     if image and has_waiting_remake(image):

@@ -34,7 +34,7 @@ def size_of(copy):
 
 
 def new(content, *processings, key=KEY, **changes):
-    upload = job(sha256=content.ljust(64, "0"), key=key, **changes).upload
+    upload = job(sha256=content.ljust(64, "0"), key=key, **changes).original
     return Image.new(upload, dict.fromkeys(processings, 100), Priority.NORMAL, datetime.now(UTC))
 
 

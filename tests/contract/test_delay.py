@@ -25,7 +25,10 @@ async def test_a_further_renditions_pause_is_the_images_delay(images):
     assert image.delay.reason == "A worker lacks fonts, and leaves the picture to others."
     assert abs(image.delay.until - datetime.now(UTC) - HOUR) < HOUR / 2
     assert image.abridged().delay == IMAGE.validate_json(IMAGE.dump_json(image)).delay == image.delay
-    assert json.loads(to_json(first, paused))["delay"]["until"] == image.delay.until.isoformat()
+    assert (
+        json.loads(to_json(first, paused.with_upload(first.original)))["delay"]["until"]
+        == image.delay.until.isoformat()
+    )
     await images.mark_queued(paused.id, paused.fence, HOUR)
     assert (await images.get(image.id)).delay is None
     assert (await images.claim(paused.id, HOUR)).rendition.delay is None

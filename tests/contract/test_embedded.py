@@ -59,8 +59,8 @@ async def test_only_a_file_that_nothing_renders_waits_to_be_read(images):
     waiting = await add(images, "4", key=None)
 
     assert DueWork.FILES in await images.due_work()
-    assert await images.take_due_readings(10, timedelta(0)) == [waiting.original]
-    assert await images.take_due_readings(10, HOUR) == [waiting.original]
+    assert [each.raw_object for each in await images.take_due_readings(10, timedelta(0))] == [waiting.raw_object]
+    assert [each.raw_object for each in await images.take_due_readings(10, HOUR)] == [waiting.raw_object]
     assert await images.take_due_readings(10, HOUR) == []
     assert DueWork.FILES not in await images.due_work()
     assert await images.awaiting_reading([waiting.id]) == {waiting.id}

@@ -124,7 +124,7 @@ async def test_uploads_by_id_are_those_of_the_named_images_that_exist(images: Al
     wanted, deleted, _ = [await added(images) for _ in range(3)]
     await images.mark_deleted(deleted.id, None, HOUR)
     assert await images.uploads_by_id([wanted.id, deleted.id, uuid7()]) == [
-        ((await images.job(wanted.id)).upload, wanted.created_at)
+        ((await images.job(wanted.id)).original, wanted.created_at)
     ]
 
 

@@ -15,7 +15,7 @@ from tests.support.rows.image_stores import HOUR, RESULT
 
 async def original(images, *, asks_to_replace=False, **changes):
     like = job(**changes)
-    new = Image.new(like.upload, {}, like.priority, like.created_at)
+    new = Image.new(like.original, {}, like.priority, like.created_at)
     return (await images.add(new, HOUR, asks_to_replace=asks_to_replace)).image
 
 
@@ -47,7 +47,7 @@ async def test_names_change_on_the_upload_and_its_version_never_goes_back(images
     further = await images.add_rendition(rendition_of(new, "flip", asked_by=AskedBy.NAME), "small", HOUR, 9)
     named = await images.get(new.id)
     assert await images.upload(further.id) is None
-    assert [each.upload.names for each in await images.all_jobs([new.id])] == [{"small": "flip"}]
+    assert [each.original.names for each in await images.all_jobs([new.id])] == [{"small": "flip"}]
 
     edit = await images.edit(new.id, lambda edit: delete_name(edit, "small", "flip"))
 

@@ -22,7 +22,7 @@ on_both = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", 
 
 def without_renditions(**changes):
     first = job(**changes)
-    return Image.new(first.upload, {}, Priority.NORMAL, first.created_at)
+    return Image.new(first.original, {}, Priority.NORMAL, first.created_at)
 
 
 @on_postgres

@@ -139,7 +139,7 @@ async def test_a_withheld_file_hides_its_copy_and_keeps_it(images):
 
 
 async def add_under(images, key, **changes):
-    image = Image.new(job(key=key, **changes).upload, {}, Priority.NORMAL, datetime.now(UTC))
+    image = Image.new(job(key=key, **changes).original, {}, Priority.NORMAL, datetime.now(UTC))
     return (await images.add(image, HOUR)).image
 
 

@@ -1,13 +1,13 @@
 """What the stores promise of uploads with several renditions, of every adapter and the fake."""
 
 import asyncio
-from dataclasses import replace
+from dataclasses import fields, replace
 from decimal import Decimal
 
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.images.image import Image, Priority, Usage
+from common.domain.images.image import Image, Original, Priority, Usage
 from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.jobs.job import Job, jobs_of
@@ -355,5 +355,5 @@ async def test_only_the_first_job_carries_the_long_labels(images: AllStores) -> 
     first = await images.claim(stored.id, HOUR)
     [further] = await images.claim_others(first, HOUR)
 
-    assert (first.upload.tags, first.upload.metadata, first.upload.focus) == (("a",), {"b": "c"}, focus)
-    assert (further.original, further.upload) == (first.original, None)
+    assert (first.original.tags, first.original.metadata, first.original.focus) == (("a",), {"b": "c"}, focus)
+    assert further.original == Original(**{each.name: getattr(stored, each.name) for each in fields(Original)})

@@ -192,8 +192,8 @@ async def test_a_replacement_without_renditions_waits_and_then_gets_the_key(imag
 
     now = await images.get(image.id)
     before = await images.get(old.id)
-    assert (done.upload.key, done.rendition.result) == (KEY, None)
-    assert done.upload.own_version + done.rendition.version == now.version
+    assert (done.original.key, done.rendition.result) == (KEY, None)
+    assert done.original.own_version + done.rendition.version == now.version
     assert (now.key, now.replaces, now.status, now.renditions) == (KEY, old.id, ImageStatus.COMPLETED, ())
     assert (before.key, before.version, affected) == (None, old.version + 1, [before])
 
@@ -448,6 +448,6 @@ async def test_bytes_under_a_prefix(images):
         ("alice", "ab", 1000),
         ("bob", "a/1", 1000),
     ):
-        upload = job(owner=owner, key=key, size_bytes=size_bytes).upload
+        upload = job(owner=owner, key=key, size_bytes=size_bytes).original
         await images.add(Image.new(upload, {}, Priority.NORMAL, datetime.now(UTC)), HOUR)
     assert (await images.bytes_under("alice", "a/", 10), await images.bytes_under("alice", "b/", 10)) == (110, 0)

@@ -91,9 +91,7 @@ class Completions:
 
 def _may_share_statement(job: Job) -> bool:
     """Whether completing the job affects no other rendition or image, and replaces no older result."""
-    if job.upload is None or job.upload.replaces:
-        return False
-    return not (job.has_others or isinstance(job.task, Remake))
+    return job.stands_alone and not isinstance(job.task, Remake)
 
 
 async def _wait_for_others(batch: _Batch, job: Job) -> None:

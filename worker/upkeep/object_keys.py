@@ -36,7 +36,7 @@ async def read_entry(ports: Ports, row_id: UUID) -> Entry | None:
     image = await ports.images.get(row_id)
     if job := await ports.images.job(row_id):
         return Entry.of(job)
-    return Entry(original=image.original, job=None, created_at=image.created_at) if image else None
+    return Entry(original=image, job=None, created_at=image.created_at) if image else None
 
 
 def needed_objects(row: Entry) -> set[tuple[Bucket, str]]:

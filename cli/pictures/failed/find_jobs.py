@@ -5,11 +5,11 @@ renditions are called further renditions, and their jobs have ids of their own.
 """
 
 from collections.abc import AsyncGenerator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from common.domain.images.image import NO_PROCESSING, Image
+from common.domain.images.image import NO_PROCESSING, Image, Upload
 from common.domain.images.rendition import FailureCode, Rendition
 from common.domain.jobs.job import Job, new_job
 from common.ports import Ports
@@ -48,7 +48,7 @@ class FailedFilter:
         return self.newer_than is None or now - job.rendition.updated_at < self.newer_than
 
 
-async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
+async def find_jobs(ports: Ports, image_id: UUID) -> list[Job[Upload]]:
     """Returns an image's jobs, beginning with the job that has the image's id.
 
     For the id of a further rendition, returns its job alone. Raises Unavailable.
@@ -63,18 +63,20 @@ async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
         job = None if rendition.is_first else await ports.images.job(rendition.id)
         if job:
             further_jobs.append(job)
-    return [first_job or _placeholder_job(image), *await _with_uploads(ports, further_jobs)]
+    if first_job:
+        return await _with_uploads(ports, [first_job, *further_jobs])
+    return [_placeholder_job(image), *await _with_uploads(ports, further_jobs)]
 
 
-async def _with_uploads(ports: Ports, jobs: Sequence[Job]) -> list[Job]:
-    """Reads the uploads that the jobs lack. The database returns one only with the job of a first rendition."""
-    image_ids = [job.image_id for job in jobs if job.upload is None]
-    found = await ports.catalog.uploads_by_id(image_ids) if image_ids else []
-    uploads = {upload.id: upload for upload, _ in found}
-    return [replace(job, upload=job.upload or uploads.get(job.image_id)) for job in jobs]
+async def _with_uploads(ports: Ports, jobs: Sequence[Job]) -> list[Job[Upload]]:
+    """Reads the uploads that the jobs lack. Leaves out the jobs of an image that has just been deleted."""
+    uploads = {job.image_id: job.original for job in jobs if isinstance(job.original, Upload)}
+    if unread_ids := [job.image_id for job in jobs if job.image_id not in uploads]:
+        uploads |= {upload.id: upload for upload, _ in await ports.catalog.uploads_by_id(unread_ids)}
+    return [job.with_upload(uploads[job.image_id]) for job in jobs if job.image_id in uploads]
 
 
-def _placeholder_job(image: Image) -> Job:
+def _placeholder_job(image: Image) -> Job[Upload]:
     """Returns a job that stands for an image without processing, so that commands can show it like any other."""
     rendition = Rendition(
         id=image.id,
@@ -88,11 +90,10 @@ def _placeholder_job(image: Image) -> Job:
         updated_at=image.changed_at or image.updated_at,
         completed_at=image.completed_at,
     )
-    job = new_job(image, rendition, image.priority, image.created_at, has_others=bool(image.renditions))
-    return replace(job, upload=image)
+    return new_job(image, rendition, image.priority, image.created_at, has_others=bool(image.renditions))
 
 
-async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job]:
+async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job[Upload]]:
     """Yields the matching jobs, the newest upload first.
 
     Raises Unavailable.

@@ -4,7 +4,7 @@ A job makes one rendition of an image. It holds the fields of that rendition and
 """
 
 import json
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -34,7 +34,7 @@ def count_phrase(image_ids: list[UUID], adjective: str = "") -> str:
     return f"{counted(len(image_ids), f'{adjective}rendition')} of {counted(images, 'image')}"
 
 
-def to_json(job: Job, *other_jobs: Job, indent: int | None = None) -> str:
+def to_json(job: Job[Upload], *other_jobs: Job[Upload], indent: int | None = None) -> str:
     """Returns every field of a job and its upload, in ASCII.
 
     If the image has `other_jobs`, the state is that of the whole image, and `rows` lists each job.
@@ -42,7 +42,7 @@ def to_json(job: Job, *other_jobs: Job, indent: int | None = None) -> str:
     fields = _flatten(job)
     if other_jobs:
         jobs = [job, *other_jobs]
-        image = Image.of(_upload_of(job), [each.rendition for each in jobs], job.priority, job.created_at)
+        image = Image.of(job.original, [each.rendition for each in jobs], job.priority, job.created_at)
         image_fields = asdict(image, dict_factory=_stored_fields)
         fields |= {name: image_fields[name] for name in _IMAGE_FIELDS}
         fields["rows"] = [_flatten(each) for each in jobs]
@@ -57,18 +57,13 @@ def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
     return {name: value for name, value in fields if name not in _UNSTORED_FIELDS}
 
 
-def _upload_of(job: Job) -> Upload:
-    """An image that was deleted while the command ran has lost its labels."""
-    return job.upload or Upload(**vars(job.original))
-
-
-def _flatten(job: Job) -> dict[str, Any]:
+def _flatten(job: Job[Upload]) -> dict[str, Any]:
     """Returns the job's fields beside its upload's and its rendition's."""
-    whole = _upload_of(job)
-    own = asdict(replace(job, upload=whole), dict_factory=_stored_fields)
-    upload = {name: own["upload"][name] for name in UPLOAD_FIELDS}
+    whole = job.original
+    own = asdict(job, dict_factory=_stored_fields)
+    upload = {name: own["original"][name] for name in UPLOAD_FIELDS}
     rendition: dict[str, Any] = own.pop("rendition")
-    del own["original"], own["upload"], own["state"]
+    del own["original"], own["state"]
     del upload["own_version"], upload["changed_at"], upload["key_state"]
     upload |= key_fields(whole.key_state)
     if job.rendition.is_first:

@@ -18,6 +18,7 @@ from uuid import UUID
 from cli.pictures.renditions.add_to_all import ORIGIN_UNREACHABLE
 from cli.pictures.renditions.report import Report
 from cli.pictures.renditions.task import ImageChanged, Task, job_of, watermarks_of
+from common.domain.images.image import Upload
 from common.domain.images.rendition import Remake
 from common.domain.jobs.job import FILE_DENIED, AttemptError, Job
 from common.errors import (
@@ -55,7 +56,7 @@ MAX_FIRST_FAILURES = 100
 CHANGED_MEANWHILE = "it was changed or deleted meanwhile"
 
 
-async def jobs_by_image(ports: Ports, image_ids: Sequence[UUID], report: Report) -> dict[UUID, list[Job]]:
+async def jobs_by_image(ports: Ports, image_ids: Sequence[UUID], report: Report) -> dict[UUID, list[Job[Upload]]]:
     """Returns all jobs of the images, by image. An image that is gone has an empty list."""
     batches = [image_ids[start : start + IDS_IN_QUERY] for start in range(0, len(image_ids), IDS_IN_QUERY)]
     queries = [partial(ports.catalog.all_jobs, batch) for batch in batches]
@@ -233,7 +234,7 @@ class TaskRunner:
         else:
             self._report.skipped.add(CHANGED_MEANWHILE)
 
-    async def _fail_unreadable_tasks(self, jobs: dict[UUID, list[Job]]) -> None:
+    async def _fail_unreadable_tasks(self, jobs: dict[UUID, list[Job[Upload]]]) -> None:
         """Gives up the pending tasks whose original or watermark can't be read.
 
         Their jobs wait until the file is back, which would keep the command from ever ending.

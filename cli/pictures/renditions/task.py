@@ -53,14 +53,11 @@ class Task:
         return self.name is None and not self.is_removal
 
 
-def job_of(task: Task, jobs: list[Job]) -> Job | None:
+def job_of(task: Task, jobs: Sequence[Job[Upload]]) -> Job | None:
     """Returns the job that makes the task's picture, among the jobs of its image."""
-    upload = jobs[0].upload if jobs else None
-    if upload is None:
-        return None
     processing = task.processing
-    if task.name:
-        processing = processings_by_name(upload, [job.rendition for job in jobs]).get(task.name)
+    if task.name and jobs:
+        processing = processings_by_name(jobs[0].original, [job.rendition for job in jobs]).get(task.name)
     return next((job for job in jobs if job.rendition.processing == processing), None)
 
 

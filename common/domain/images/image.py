@@ -132,10 +132,6 @@ class KeyedOriginal(Original):
         """The key that the image has, or gets back when it is restored."""
         return self.key_state.key if isinstance(self.key_state, Holds | Trashed) else None
 
-    @property
-    def original(self) -> Original:
-        return Original(**{name: getattr(self, name) for name in ORIGINAL_FIELDS})
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Upload(KeyedOriginal, Labels):
@@ -169,7 +165,6 @@ class Upload(KeyedOriginal, Labels):
         return isinstance(self.key_state, InTrash)
 
 
-ORIGINAL_FIELDS = tuple(each.name for each in fields(Original))
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 
 
@@ -179,22 +174,26 @@ def readability_checks(upload: Upload, now: datetime) -> list[Rendition]:
     A check is a stand-in rendition that only decodes the file, so that a corrupt file can't replace a good one. It has
     the image's id and decides its status, but keeps no picture, and readers never see it.
     """
-    if not upload.is_waiting:
-        return []
-    check = Rendition(
-        id=upload.id,
+    return [_new_rendition(upload, upload.id, NO_PROCESSING, 0, now)] if upload.is_waiting else []
+
+
+def _new_rendition(upload: Upload, rendition_id: UUID, processing: str, size_bytes: int, now: datetime) -> Rendition:
+    return Rendition(
+        id=rendition_id,
         image_id=upload.id,
         owner=upload.owner,
         filename=upload.filename,
-        processing=NO_PROCESSING,
+        processing=processing,
+        expected_bytes=size_bytes,
         updated_at=now,
     )
-    return [check]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Image(Upload):
     """An upload, and what has become of it. Times are UTC.
+
+    It has the upload's fields as its own, as the API and the status cache do. `of` must name each of them.
 
     Attributes:
         renditions: The upload's first rendition comes first. Renditions that only links have asked for are left out.
@@ -224,15 +223,7 @@ class Image(Upload):
         `expected_bytes` has the canonical processing of each rendition to make, with the estimated size of its file.
         """
         renditions = [
-            Rendition(
-                id=upload.id if index == 0 else uuid7(),
-                image_id=upload.id,
-                owner=upload.owner,
-                filename=upload.filename,
-                processing=processing,
-                expected_bytes=size,
-                updated_at=now,
-            )
+            _new_rendition(upload, upload.id if index == 0 else uuid7(), processing, size, now)
             for index, (processing, size) in enumerate(expected_bytes.items())
         ]
         if not renditions:
@@ -242,13 +233,7 @@ class Image(Upload):
         return cls.of(replace(upload, own_version=0 if renditions else 1), renditions, priority, now)
 
     @classmethod
-    def of(
-        cls,
-        upload: Upload,
-        renditions: Sequence[Rendition],
-        priority: Priority,
-        created_at: datetime,
-    ) -> Self:
+    def of(cls, upload: Upload, renditions: Sequence[Rendition], priority: Priority, created_at: datetime) -> Self:
         """Returns the image in the state that follows from these renditions.
 
         `renditions` must begin with the upload's first rendition, or with its check. An image that has neither counts
@@ -264,7 +249,33 @@ class Image(Upload):
         if upload.changed_at:
             change_times.append(upload.changed_at)
         return cls(
-            **{name: getattr(upload, name) for name in UPLOAD_FIELDS},
+            id=upload.id,
+            owner=upload.owner,
+            filename=upload.filename,
+            content_type=upload.content_type,
+            size_bytes=upload.size_bytes,
+            sha256=upload.sha256,
+            width=upload.width,
+            height=upload.height,
+            request_id=upload.request_id,
+            frames=upload.frames,
+            pages=upload.pages,
+            duration=upload.duration,
+            traceparent=upload.traceparent,
+            copy=upload.copy,
+            key_state=upload.key_state,
+            tags=upload.tags,
+            metadata=upload.metadata,
+            focus=upload.focus,
+            public_from=upload.public_from,
+            public_until=upload.public_until,
+            names=upload.names,
+            followers=upload.followers,
+            replaces=upload.replaces,
+            own_version=upload.own_version,
+            changed_at=upload.changed_at,
+            kept_placeholder=upload.kept_placeholder,
+            embedded=upload.embedded,
             priority=priority,
             created_at=created_at,
             updated_at=max(change_times, default=created_at),

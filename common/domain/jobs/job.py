@@ -7,21 +7,13 @@ A job that keeps crashing workers is *quarantined*: a worker runs it alone, so t
 """
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import NamedTuple
+from typing import NamedTuple, cast
 from uuid import UUID
 
-from common.domain.images.image import (
-    NO_PROCESSING,
-    Image,
-    KeyedOriginal,
-    Original,
-    Priority,
-    Upload,
-    readability_checks,
-)
+from common.domain.images.image import NO_PROCESSING, Image, Original, Priority, Upload, readability_checks
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Remake, Rendition
 
 # A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many
@@ -102,11 +94,12 @@ class MessageGroup(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Job:
+class Job[Known: Original = Original]:
     """The work of making one rendition, with what workers and operators need to know about it.
 
     Attributes:
-        upload: The image's upload with its labels, unless the store has read only a part of it, or an outdated one.
+        original: The image's file. In a `Job[Upload]` it is the whole upload, with its names and labels. A plain `Job`
+            doesn't promise those, because they can take 100 kilobytes and the store reads them only for a first job.
         state: None once the job has ended. Its rendition says how.
         has_others: The image has other jobs too.
         fence: Grows with each claim. A worker's writes carry the fence of its claim, so they fail once another worker
@@ -120,10 +113,9 @@ class Job:
     """
 
     rendition: Rendition
-    original: Original
+    original: Known = field(compare=False)
     priority: Priority
     created_at: datetime
-    upload: Upload | None = field(default=None, compare=False)
     state: JobState | None = field(default=JobState.NEW, compare=False)
     has_others: bool = False
     fence: int = 0
@@ -159,7 +151,8 @@ class Job:
     @property
     def reads_embedded(self) -> bool:
         """Whether its render also reads what the file says about itself. Only an image's first job does."""
-        return self.id == self.image_id and (self.upload is None or self.upload.embedded is None)
+        is_read = isinstance(self.original, Upload) and self.original.embedded is not None
+        return self.id == self.image_id and not is_read
 
     @property
     def has_outcome(self) -> bool:
@@ -174,9 +167,18 @@ class Job:
     @property
     def image(self) -> Image | None:
         """The image as readers see it, or None if that has to be read from the store."""
-        if self.upload is None or self.has_others:
+        if self.has_others or not isinstance(self.original, Upload):
             return None
-        return Image.of(self.upload, [self.rendition], self.priority, self.created_at)
+        return Image.of(self.original, [self.rendition], self.priority, self.created_at)
+
+    @property
+    def stands_alone(self) -> bool:
+        """Whether it is known that the job's image has no other job, and replaces no other image."""
+        return isinstance(self.original, Upload) and not (self.has_others or self.original.replaces)
+
+    def with_upload(self, upload: Upload) -> Job[Upload]:
+        job: Job = self
+        return cast("Job[Upload]", replace(job, original=upload))
 
     def may_be_retried(self, now: datetime) -> bool:
         return self.rendition.status is ImageStatus.FAILED and not self.is_throttled(now)
@@ -235,30 +237,18 @@ class Job:
         return f"{self.id}/{self.fence}{self.rendition.updated_at:%H%M%S%f}"
 
 
-def new_job(
-    upload: KeyedOriginal, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True
-) -> Job:
+def new_job[Known: Original](
+    original: Known, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True
+) -> Job[Known]:
     """Returns the job for a rendition that isn't stored yet."""
-    return Job(
-        rendition=rendition, original=upload.original, priority=priority, created_at=created_at, has_others=has_others
-    )
+    return Job(rendition=rendition, original=original, priority=priority, created_at=created_at, has_others=has_others)
 
 
 def jobs_of(image: Image) -> list[Job]:
     """Returns the jobs to store for a new image. Without renditions it has none, or only a check."""
     renditions = image.renditions or readability_checks(image, image.created_at)
-    original = image.original
-    return [
-        Job(
-            rendition=rendition,
-            original=original,
-            upload=image,
-            priority=image.priority,
-            created_at=image.created_at,
-            has_others=len(renditions) > 1,
-        )
-        for rendition in renditions
-    ]
+    has_others = len(renditions) > 1
+    return [new_job(image, each, image.priority, image.created_at, has_others=has_others) for each in renditions]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

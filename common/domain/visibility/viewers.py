@@ -20,7 +20,7 @@ from enum import Enum, auto
 from typing import NamedTuple, Self
 
 from common.domain.accounts.erasure import ErasingAccounts
-from common.domain.images.image import ORIGINAL_FIELDS, Image, KeyedOriginal, Upload
+from common.domain.images.image import Image, KeyedOriginal, Upload
 from common.domain.images.window import ALWAYS, Window
 from common.domain.sources.source import NO_PICTURE
 from common.domain.steps import Hidden, Step, Watermark
@@ -135,7 +135,20 @@ class Viewed(KeyedOriginal):
     @classmethod
     def of(cls, upload: Upload, standing: Standing) -> Self:
         return cls(
-            **{name: getattr(upload, name) for name in ORIGINAL_FIELDS},
+            id=upload.id,
+            owner=upload.owner,
+            filename=upload.filename,
+            content_type=upload.content_type,
+            size_bytes=upload.size_bytes,
+            sha256=upload.sha256,
+            width=upload.width,
+            height=upload.height,
+            request_id=upload.request_id,
+            frames=upload.frames,
+            pages=upload.pages,
+            duration=upload.duration,
+            traceparent=upload.traceparent,
+            copy=upload.copy,
             key_state=upload.key_state,
             focus=upload.focus,
             is_embedded_read=upload.embedded is not None,

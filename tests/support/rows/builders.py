@@ -39,7 +39,7 @@ def job(**changes: Any) -> Job:
     rendition = Rendition(**{name: values[name] for name in RENDITION_FIELDS if name in values})
     upload = Upload(**{name: values[name] for name in UPLOAD_FIELDS if name in values} | {"id": rendition.image_id})
     own = {name: value for name, value in values.items() if name not in (*RENDITION_FIELDS, *UPLOAD_FIELDS)}
-    return Job(**own, rendition=rendition, original=upload.original, upload=upload)
+    return Job(**own, rendition=rendition, original=upload)
 
 
 def with_rendition(old: Job, **changes: Any) -> Job:
@@ -50,7 +50,7 @@ def with_rendition(old: Job, **changes: Any) -> Job:
 def image_of(jobs: list[Job]) -> Image:
     """Returns the image of these jobs, which must begin with its first one."""
     first = jobs[0]
-    return Image.of(first.upload, [each.rendition for each in jobs], first.priority, first.created_at)
+    return Image.of(first.original, [each.rendition for each in jobs], first.priority, first.created_at)
 
 
 def image(**changes: Any) -> Image:

@@ -18,7 +18,7 @@ POLICY = RenditionPolicy(
 
 async def added(world: World, first: Job, steps: str, name: str | None = None) -> Rendition:
     requested = further_rendition(
-        first.upload, parse(steps), POLICY, Priority.HIGH, AskedBy.NAME if name else AskedBy.LINK
+        first.original, parse(steps), POLICY, Priority.HIGH, AskedBy.NAME if name else AskedBy.LINK
     )
     return await add_rendition(world.ports, requested, name, POLICY)
 

@@ -33,7 +33,7 @@ async def submit(world, content, *, is_copy=False, idempotency_key=None, asks_to
     copy = OriginCopy(validator="1", checked_at=world.now) if is_copy else None
     upload = job(
         key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes
-    ).upload
+    ).original
     image = Image.new(upload, {}, Priority.NORMAL, world.now)
     return await store_image(world.ports, image, content, STALE, idempotency_key, asks_to_replace=asks_to_replace)
 

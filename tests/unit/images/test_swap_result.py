@@ -37,7 +37,7 @@ def image(jobs, **upload):
     completed = [
         with_rendition(each, status=ImageStatus.COMPLETED, result=picture(each, "old")) for each in (first, *further)
     ]
-    return ImageEdit(first.upload, completed, first.priority, first.created_at, NOW)
+    return ImageEdit(first.original, completed, first.priority, first.created_at, NOW)
 
 
 def picture(of, sha256):

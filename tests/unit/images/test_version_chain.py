@@ -11,9 +11,9 @@ KEY = "people/42.jpg"
 
 def chain(length):
     """Returns the versions of one picture, the newest last. Each has replaced the one before it."""
-    versions = [replace(job().upload, key_state=Superseded(KEY))]
+    versions = [replace(job().original, key_state=Superseded(KEY))]
     while len(versions) < length:
-        versions.append(replace(job().upload, key_state=Superseded(KEY), replaces=versions[-1].id))
+        versions.append(replace(job().original, key_state=Superseded(KEY), replaces=versions[-1].id))
     return versions
 
 

@@ -3,13 +3,14 @@
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields
+from datetime import datetime
 from typing import Any
 from uuid import UUID
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.images.embedded_columns import embedded_columns, to_embedded
 from common.adapters.sql.images.joins import image_half
-from common.adapters.sql.images.tables import IMAGES, RENDITIONS
+from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.scheduler import PRIORITIES, URGENCIES, lane_name, lane_named
 from common.adapters.sql.jobs.states import STATUSES
 from common.domain.images.image import UPLOAD_FIELDS, Image, Original, OriginCopy, Priority, Upload
@@ -32,25 +33,26 @@ from common.domain.jobs.job import AttemptError, Check, Job, JobState
 _CONVERTED = ("names", "followers", "tags", "frames", "embedded")
 # The fields whose columns have the same name and need no conversion.
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name in IMAGES.c and name not in _CONVERTED]
-_OF_RENDITION = [field.name for field in fields(Rendition) if field.name in RENDITIONS.c and field.name != "asked_by"]
-_OF_JOB = ("created_at", "fence", "outages", "crashes", "is_retried", "repair_asked_at")
+_OF_ORIGINAL = [field.name for field in fields(Original) if field.name in _OF_UPLOAD]
 _PLAIN_LABELS = [name for name in LABEL_NAMES if name not in ("tags", "metadata", "focus")]
 
 # Each field of a Result, with the name of its column.
 OF_RESULT = [(field.name, f"result_{field.name}") for field in fields(Result)]
 
 
+def to_original(row: Row) -> Original:
+    return Original(**_converted_file_fields(row), **{name: row[name] for name in _OF_ORIGINAL})
+
+
 def to_upload(row: Row) -> Upload:
     return Upload(
-        frames=row["frames"] or 0,
-        duration=None if row["duration_ms"] is None else row["duration_ms"] / 1000,
+        **_converted_file_fields(row),
         names=json.loads(row["names"]) if row["names"] else {},
         followers=json.loads(row["followers"]) if row["followers"] else {},
         tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
         metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
         focus=None if row["focus_x"] is None else (row["focus_x"], row["focus_y"]),
         key_state=key_state_of(row),
-        copy=_to_copy(row) if row["copy_checked_at"] else None,
         kept_placeholder=row["placeholder_color"] and (row["placeholder_color"], row["placeholder_thumbhash"]),
         embedded=to_embedded(row),
         own_version=row["version"],
@@ -62,23 +64,39 @@ def to_upload(row: Row) -> Upload:
 def to_rendition(row: Row, filename: str) -> Rendition:
     """`filename` is the image's."""
     return Rendition(
+        # What was asked for
+        id=row["id"],
+        image_id=row["image_id"],
+        owner=row["owner"],
         filename=filename,
+        version=row["version"],
+        updated_at=row["updated_at"],
+        processing=row["processing"],
         asked_by=AskedBy(row["asked_by"]),
+        is_legacy=row["is_legacy"],
+        # How it ended
         status=ImageStatus(row["outcome"] or STATUSES[row["state"]]),
+        completed_at=row["completed_at"],
         result=None if row["result_key"] is None else Result(**{name: row[column] for name, column in OF_RESULT}),
         failure=_to_failure(row),
+        # The attempts
+        attempts=row["attempts"],
         delay=_to_delay(row),
+        # The remake
         remake=_to_remake(row),
+        remade_at=row["remade_at"],
         remake_failure=_to_remake_failure(row),
-        **{name: row[name] for name in _OF_RENDITION},
     )
 
 
-def to_job(rendition_row: Row, image_row: Row, *, has_others: bool = True) -> Job:
-    """Only the job of a first rendition gets the upload, because only its `image_row` has the LONG_COLUMNS."""
-    upload = to_upload(image_row)
-    is_first = rendition_row["id"] == upload.id
-    return _to_job(rendition_row, upload.original, upload if is_first else None, has_others=has_others)
+def to_job(rendition_row: Row, image_row: Row, *, has_others: bool = True, is_outdated: bool = False) -> Job:
+    """Only the job of a first rendition gets the whole upload, because only its `image_row` has the LONG_COLUMNS.
+
+    If that row `is_outdated`, the job gets only the file's facts.
+    """
+    has_upload = rendition_row["id"] == image_row["id"] and not is_outdated
+    original = to_upload(image_row) if has_upload else to_original(image_row)
+    return _to_job(rendition_row, original, has_others=has_others)
 
 
 def to_joined_job(row: Row) -> Job:
@@ -86,11 +104,10 @@ def to_joined_job(row: Row) -> Job:
     return to_job(row, image_half(row), has_others=bool(row["has_others"]))
 
 
-def to_jobs(upload: Upload, rendition_rows: Sequence[Row]) -> list[Job]:
+def to_jobs(upload: Upload, rendition_rows: Sequence[Row]) -> list[Job[Upload]]:
     """Converts all rows of one image. The jobs begin with the first rendition's."""
-    original = upload.original
     return [
-        _to_job(row, original, upload, has_others=len(rendition_rows) > 1 or row["id"] != upload.id)
+        _to_job(row, upload, has_others=len(rendition_rows) > 1 or row["id"] != upload.id)
         for row in sorted(rendition_rows, key=_upload_first)
     ]
 
@@ -148,16 +165,35 @@ def new_rendition_row(job: Job, image_version: int, *, by_source: bool = False) 
     """
     rendition = job.rendition
     return {
-        **{name: getattr(rendition, name) for name in _OF_RENDITION},
-        **{name: getattr(job, name) for name in _OF_JOB},
+        # What was asked for
+        "id": rendition.id,
+        "image_id": rendition.image_id,
+        "owner": rendition.owner,
+        "version": rendition.version,
+        "created_at": job.created_at,
+        "updated_at": rendition.updated_at,
+        "processing": rendition.processing,
         "asked_by": rendition.asked_by,
         "priority": job.priority,
+        "is_legacy": rendition.is_legacy,
         "is_check": isinstance(job.task, Check),
         "by_source": by_source,
         "reserved_bytes": rendition.expected_bytes,
+        # How it ended
+        "completed_at": rendition.completed_at,
+        # The attempts
+        "fence": job.fence,
+        "attempts": rendition.attempts,
+        "outages": job.outages,
+        "crashes": job.crashes,
+        "is_retried": job.is_retried,
+        # The job
         "state": JobState.NEW,
         "image_version": image_version,
         **scheduling_columns(job),
+        # The remake
+        "remade_at": rendition.remade_at,
+        "repair_asked_at": job.repair_asked_at,
     }
 
 
@@ -207,6 +243,14 @@ def _upload_first(row: Row) -> tuple[bool, UUID]:
     return row["id"] != row["image_id"], row["id"]
 
 
+def _converted_file_fields(row: Row) -> dict[str, Any]:
+    return {
+        "frames": row["frames"] or 0,
+        "duration": None if row["duration_ms"] is None else row["duration_ms"] / 1000,
+        "copy": _to_copy(row) if row["copy_checked_at"] else None,
+    }
+
+
 def _to_copy(row: Row) -> OriginCopy:
     return OriginCopy(
         validator=row["copy_validator"] or "",
@@ -216,29 +260,33 @@ def _to_copy(row: Row) -> OriginCopy:
     )
 
 
-def _to_job(row: Row, original: Original, upload: Upload | None, *, has_others: bool) -> Job:
+def _to_job[Known: Original](row: Row, original: Known, *, has_others: bool) -> Job[Known]:
+    last_error = _to_error(row["last_error"], row["last_error_at"])
     return Job(
         rendition=to_rendition(row, original.filename),
         original=original,
-        upload=upload,
-        priority=Priority(row["priority"]),
-        state=row["state"] and JobState(row["state"]),
         has_others=has_others,
-        **{name: row[name] for name in _OF_JOB},
-        **_error_fields(row),
+        # What was asked for
+        created_at=row["created_at"],
+        priority=Priority(row["priority"]),
+        # The attempts
+        fence=row["fence"],
+        outages=row["outages"],
+        crashes=row["crashes"],
+        is_retried=row["is_retried"],
+        first_error=_to_error(row["first_error"], row["first_error_at"]),
+        last_error=last_error,
+        cause_code=_delay_code(row["cause_code"]) if last_error else None,
+        tried_by=row["tried_by"] if last_error else "",
+        # The job
+        state=row["state"] and JobState(row["state"]),
+        # The remake
+        repair_asked_at=row["repair_asked_at"],
     )
 
 
-def _error_fields(row: Row) -> dict[str, Any]:
-    """Returns what went wrong in a job's first and last attempts, as far as that happened."""
-    values: dict[str, Any] = {}
-    if row["first_error"] is not None:
-        values["first_error"] = AttemptError(detail=row["first_error"], at=row["first_error_at"])
-    if row["last_error"] is not None:
-        values["last_error"] = AttemptError(detail=row["last_error"], at=row["last_error_at"])
-        values["cause_code"] = _delay_code(row["cause_code"])
-        values["tried_by"] = row["tried_by"]
-    return values
+def _to_error(detail: str | None, at: datetime) -> AttemptError | None:
+    return None if detail is None else AttemptError(detail=detail, at=at)
 
 
 def _to_failure(row: Row) -> Failure | None:

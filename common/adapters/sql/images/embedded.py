@@ -12,7 +12,7 @@ from sqlalchemy import ColumnElement, Select, Update, bindparam, select, text, u
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
-from common.adapters.sql.images.conversions import to_upload
+from common.adapters.sql.images.conversions import to_original
 from common.adapters.sql.images.embedded_columns import embedded_columns
 from common.adapters.sql.images.listing.paging import written_out
 from common.adapters.sql.images.listing.rare_images import is_among
@@ -83,7 +83,7 @@ class EmbeddedStore(SlottedStore):
         due = _EARLIEST_FIRST.where(_C.read_due_at <= self._db.current_time()).limit(written_out(limit))
         holding = update(IMAGES).values(read_due_at=self._db.after(hold)).returning(IMAGES)
         rows = await self._db.execute(self._among_free(holding, due))
-        return [to_upload(row).original for row in rows.mappings()]
+        return [to_original(row) for row in rows.mappings()]
 
     @changes
     async def give_up_reading(self, image_id: UUID) -> None:

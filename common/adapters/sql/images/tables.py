@@ -95,13 +95,13 @@ class ImageRow(SQLModel, table=True):
     use_score: int | None
 
 
-class RenditionRow(SQLModel, table=True):
-    """A picture of an image, with the job that makes it.
+class _Request(SQLModel):
+    """What was asked for. An upload's first rendition has the image's id.
 
-    An upload's first rendition has the image's id.
+    One that `is_check` only proves that a replacement can be read, and keeps no picture.
+    `by_source`: a source's copy was stored with it. It then counts for no quota, and doesn't pin the copy.
+    `reserved_bytes` counts in the quota until the picture, or its remake, has ended.
     """
-
-    __tablename__ = "renditions"
 
     id: UUID = Field(primary_key=True)
     image_id: UUID
@@ -109,10 +109,6 @@ class RenditionRow(SQLModel, table=True):
     version: int
     created_at: datetime = Field(sa_type=UtcDateTime)
     updated_at: datetime = Field(sa_type=UtcDateTime)
-
-    # What was asked for. One that `is_check` only proves that a replacement can be read, and keeps no picture.
-    # `by_source`: a source's copy was stored with it. It then counts for no quota, and doesn't pin the copy.
-    # `reserved_bytes` counts in the quota until the picture, or its remake, has ended.
     processing: str = Field(sa_type=Text)
     asked_by: str = Field(sa_type=Text)
     priority: str = Field(sa_type=Text)
@@ -121,7 +117,10 @@ class RenditionRow(SQLModel, table=True):
     by_source: bool
     reserved_bytes: int = Field(sa_type=BigInteger)
 
-    # How it ended. `outcome` is `completed` or `failed`, and null until then.
+
+class _Outcome(SQLModel):
+    """How it ended. `outcome` is `completed` or `failed`, and null until then."""
+
     outcome: str | None = Field(sa_type=Text)
     completed_at: datetime | None = Field(sa_type=UtcDateTime)
     result_key: str | None = Field(sa_type=Text)
@@ -136,8 +135,11 @@ class RenditionRow(SQLModel, table=True):
     failure_detail: str | None = Field(sa_type=Text)
     failed_at: datetime | None = Field(sa_type=UtcDateTime)
 
-    # How the attempts went. `cause_code` and `tried_by` belong to `last_error`, and are null without it.
-    # `cost` estimates the milliseconds of a turn that begins with this job.
+
+class _Attempts(SQLModel):
+    """How the attempts went. `cause_code` and `tried_by` belong to `last_error`, and are null without it."""
+
+    # The estimated milliseconds of a turn that begins with this job.
     cost: int = Field(sa_type=BigInteger)
     fence: int
     attempts: int
@@ -151,16 +153,22 @@ class RenditionRow(SQLModel, table=True):
     cause_code: str | None = Field(sa_type=Text)
     tried_by: str | None = Field(sa_type=Text)
 
-    # The job. These are null once nothing is left to do. Its `state` is one of:
-    # - `new`: it has no message yet.
-    # - `queued`: it has had a message since `queued_at`.
-    # - `offered`: it may be claimed, but is due for a message, as while it is dispatched or quarantined.
-    # - `running`, or `delayed` until its next attempt.
-    # - `failing`: its dead letter isn't confirmed.
-    # `account` shares the workers: `images of OWNER` or `links of OWNER`. `urgency` goes from 0 to 2.
-    # `turn` is set only while it waits in the scheduler: see jobs/scheduler.py.
-    # From `due_at` on, somebody should put it on the queue (again).
-    # `image_version` repeats the image's. If a worker's statement returns another, the image that it read is stale.
+
+class _Job(SQLModel):
+    """The job, which is all null once nothing is left to do.
+
+    Its `state` is one of:
+    - `new`: it has no message yet.
+    - `queued`: it has had a message since `queued_at`.
+    - `offered`: it may be claimed, but is due for a message, as while it is dispatched or quarantined.
+    - `running`, or `delayed` until its next attempt.
+    - `failing`: its dead letter isn't confirmed.
+    `account` shares the workers: `images of OWNER` or `links of OWNER`. `urgency` goes from 0 to 2.
+    `turn` is set only while it waits in the scheduler: see jobs/scheduler.py.
+    From `due_at` on, somebody should put it on the queue (again).
+    `image_version` repeats the image's. If a worker's statement returns another, the image that it read is stale.
+    """
+
     state: str | None = Field(sa_type=Text)
     account: str | None = Field(sa_type=Text)
     urgency: int | None = Field(sa_type=SmallInteger)
@@ -169,7 +177,10 @@ class RenditionRow(SQLModel, table=True):
     queued_at: datetime | None = Field(sa_type=UtcDateTime)
     image_version: int | None
 
-    # A remake is the job of a completed rendition.
+
+class _Remake(SQLModel):
+    """A remake is the job of a completed rendition."""
+
     remake_processing: str | None = Field(sa_type=Text)
     remake_name: str | None = Field(sa_type=Text)
     remade_at: datetime | None = Field(sa_type=UtcDateTime)
@@ -177,6 +188,12 @@ class RenditionRow(SQLModel, table=True):
     remake_failure_code: str | None = Field(sa_type=Text)
     remake_failure_detail: str | None = Field(sa_type=Text)
     remake_was_unreadable: bool | None
+
+
+class RenditionRow(_Remake, _Job, _Attempts, _Outcome, _Request, table=True):
+    """A picture of an image, with the job that makes it. The last base's columns come first."""
+
+    __tablename__ = "renditions"
 
 
 class DeletionRow(SQLModel, table=True):

@@ -2,12 +2,11 @@
 
 It locks no image. On PostgreSQL, it is one statement, whose RETURNING looks up the image. If it waits for a lock, it
 returns the rendition from after the wait, but the image from before. So whoever changes an image also writes the new
-version into its jobs, and a job that has another version than the image beside it comes without its `upload`.
+version into its jobs, and a job that has another version than the image beside it gets only the file's facts.
 
 SQLite can't return a subquery's whole row, so it reads each job with a second statement of the same transaction.
 """
 
-from dataclasses import replace
 from typing import Any, NamedTuple
 
 from sqlalchemy import ColumnElement, Update, case, func
@@ -101,9 +100,8 @@ def _with_own_image(row: Row) -> ChangedJob:
 
 
 def _changed_job(row: Row, image_row: Row) -> ChangedJob:
-    job = to_job(row, image_row, has_others=image_row["has_others"])
-    if row["image_version"] != image_row["version"]:
-        job = replace(job, upload=None)
+    is_outdated = row["image_version"] != image_row["version"]
+    job = to_job(row, image_row, has_others=image_row["has_others"], is_outdated=is_outdated)
     return ChangedJob(job, row, image_row)
 
 

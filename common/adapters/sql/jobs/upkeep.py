@@ -16,7 +16,7 @@ from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS
 from common.adapters.sql.events.webhooks import select_due_webhooks
 from common.adapters.sql.images.changing.deletions import earliest_deletion
-from common.adapters.sql.images.conversions import to_joined_job, to_upload
+from common.adapters.sql.images.conversions import to_joined_job, to_original
 from common.adapters.sql.images.embedded import earliest_reading
 from common.adapters.sql.images.joins import select_jobs
 from common.adapters.sql.images.rows import mark_rows_deleted
@@ -67,7 +67,7 @@ class Upkeep(SlottedStore):
             # Otherwise each page would read all later images if none of them lacks a first rendition.
             originals = originals.where(_C.id <= max(entry.id for entry in entries))
         for row in (await self._db.scan(originals)).mappings():
-            entries.append(Entry(original=to_upload(row).original, job=None, created_at=row["created_at"]))
+            entries.append(Entry(original=to_original(row), job=None, created_at=row["created_at"]))
         return sorted(entries, key=lambda entry: entry.id)[:limit]
 
     @searches

@@ -158,10 +158,10 @@ class Catalog(SlottedStore):
             return await candidate_ids(connection, selection, before, limit)
 
     @searches
-    async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
+    async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job[Upload]]:
         """Returns these images' jobs at one moment, also those of links, in any order.
 
-        Each has its `upload`. Give it a few hundred ids at most.
+        Give it a few hundred ids at most.
         """
         images = select_images(is_postgres=self._db.is_postgres, with_links=True)
         rows = await self._db.scan(images.where(_C.id.in_(image_ids), ~_C.deleted))

@@ -94,7 +94,7 @@ class RenditionStore(SlottedStore):
             if image_row is None:
                 return None
             upload = to_upload(image_row)
-            new = replace(new, rendition=replace(new.rendition, filename=upload.filename), original=upload.original)
+            new = replace(new, rendition=replace(new.rendition, filename=upload.filename), original=upload)
 
             if name is not None:
                 # A link's picture ends without an event, and must not do so between now and getting its name.
