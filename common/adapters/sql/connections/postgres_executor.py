@@ -13,7 +13,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
 import asyncpg
 from sqlalchemy import CursorResult, Executable
@@ -282,9 +282,6 @@ async def _fetch(
     parameter_sets = parameters if isinstance(parameters, list) else [parameters]
     bound = [statement.form(each).bound(each) for each in parameter_sets]
     text, arguments = bound[0]
-    rows: Sequence[Row]
     if len(bound) == 1:
-        rows = await driver.fetch(text, *arguments)
-    else:
-        rows = await driver.fetchmany(text, [each for _, each in bound])
-    return rows
+        return cast("Sequence[Row]", await driver.fetch(text, *arguments))
+    return cast("Sequence[Row]", await driver.fetchmany(text, [each for _, each in bound]))

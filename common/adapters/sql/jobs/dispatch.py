@@ -1,4 +1,13 @@
-"""Tracks which jobs have a message in the queue, and which are due for one."""
+"""The dispatcher's queries: which jobs need a message in the broker's queue, and which have one.
+
+A job is a row of `renditions` with a `state` (see JobState). At its `due_at`, it becomes *due*: `take_due` returns it,
+the dispatcher publishes its message, and `mark_queued` records that. A QUEUED job has a message, so `take_due` leaves
+it out, and no method reads a whole backlog. Its `due_at` says when that message counts as *stale*.
+
+A message only wakes a worker, which then claims the job whose *turn* it is. A turn is a number that shares the workers
+fairly between *lanes* (accounts). A job that keeps crashing workers is *quarantined*, and gets no turn. A job's *fence*
+grows with each claim, so a write with an older fence changes nothing.
+"""
 
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -49,32 +58,23 @@ def earliest_due() -> ColumnElement[datetime]:
 
 
 class DispatchStore(SlottedStore):
-    """Every unfinished job has a time at which it is *due*: from then on, the dispatcher sends its message.
-
-    A job that waits with a message is left out of that, unless it is quarantined. So no method reads or writes a whole
-    backlog.
-    """
-
     def __init__(self, database: Database, published: PublishedBatch) -> None:
         self._db = database
         self._published = published
 
     @changes
     async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
-        """Records that the broker has the job's message, and sets the status to `queued`.
+        """Records that the broker has the job's message, which is stale after `due_in`, and gives the job a turn.
 
-        It is stale after `due_in`. The job gets a turn unless it waits already. The other jobs of its `message_group`
-        become `queued` too, but get no turn.
+        The other jobs of its `message_group` become QUEUED too, without a turn. Returns None if the job has been
+        claimed or has ended meanwhile.
         """
         parameters = {"job_id": job_id, "of_fence": fence, "due_in": self._db.due_in(due_in)}
         queued = next(iter(await self._marking_queued.jobs(parameters)), None)
         if queued is not None and queued.has_others and not queued.is_quarantined:
-            ids = {
-                "job_id": queued.id,
-                "of_image": queued.image_id,
-                "is_linked": queued.rendition.asked_by is AskedBy.LINK,
-            }
-            await self._db.rows(self._marking_others, ids | {"due_in": self._db.due_in(due_in)})
+            is_linked = queued.rendition.asked_by is AskedBy.LINK
+            group = {"job_id": queued.id, "of_image": queued.image_id, "is_linked": is_linked}
+            await self._db.rows(self._marking_others, group | {"due_in": self._db.due_in(due_in)})
         return queued
 
     @changes
@@ -107,9 +107,7 @@ class DispatchStore(SlottedStore):
     async def take_waiting(self, waited: timedelta, due_in: timedelta, limit: int) -> list[Job]:
         """Of the `limit` jobs with the lowest turns, returns those whose message was sent at least `waited` ago.
 
-        Records that the message is sent now, to be stale after `due_in`.
-
-        They keep their turns. Concurrent calls get different jobs.
+        Records that it is sent again now, to be stale after `due_in`. Concurrent calls get different jobs.
         """
         first = scheduler.waiting(_C.id).order_by(_C.turn, _C.id).limit(limit)
         is_late = is_in(JobState.QUEUED) & (_C.queued_at <= self._db.after(-waited))
@@ -117,38 +115,36 @@ class DispatchStore(SlottedStore):
 
     @changes
     async def make_stranded_due(self, limit: int) -> None:
-        """Makes jobs due whose message is stale, and whose image has no job with a turn.
+        """Makes *stranded* jobs due: their message is stale, and no job of their image has a turn to bring a worker.
 
-        No worker would claim them otherwise.
-
-        Looks at each owner's `limit` oldest jobs, and goes on while it finds some. A new turn would come after those
-        anyway.
+        Checks each owner's `limit` oldest jobs, and goes on while it finds some. A new turn would follow those anyway.
         """
         now = self._db.current_time()
         other = RENDITIONS.alias("other")
         with_turn = select(other.c.id).where(other.c.image_id == _C.image_id, unindexed(other.c.turn.is_not(None)))
-        none_waits = with_turn.correlate(RENDITIONS).limit(1).scalar_subquery().is_(None)
-        is_stranded = is_in(JobState.QUEUED) & (_C.due_at <= now) & none_waits
+        image_has_no_turn = with_turn.correlate(RENDITIONS).limit(1).scalar_subquery().is_(None)
+        is_stranded = is_in(JobState.QUEUED) & (_C.due_at <= now) & image_has_no_turn
 
-        jobs = select(_C.id).where(HAS_LANE).order_by(_C.owner, _C.due_at, _C.id).correlate(None)
-        oldest = jobs.with_only_columns(_C.owner, _C.due_at <= now).limit(1)
+        by_owner = select(_C.id).where(HAS_LANE).order_by(_C.owner, _C.due_at, _C.id).correlate(None)
+        # Steps from owner to owner. If an owner's oldest job isn't due, none of theirs is.
+        first_owner = by_owner.with_only_columns(_C.owner, _C.due_at <= now).limit(1)
         owner = ""
-        while found := (await self._db.execute(oldest.where(_C.owner > owner))).first():
-            owner, has_more = list(found)
-            first = jobs.where(_is_of_owner(owner)).limit(limit)
-            while has_more:
-                has_more = bool(await self._change(first, is_stranded, **delayed_columns(now)))
+        while found := (await self._db.execute(first_owner.where(_C.owner > owner))).first():
+            owner, may_have_stranded = list(found)
+            oldest_jobs = by_owner.where(_is_of_owner(owner)).limit(limit)
+            while may_have_stranded:
+                changed = await self._change(oldest_jobs, is_stranded, **delayed_columns(now))
+                may_have_stranded = bool(changed)
 
     @changes
     async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
-        """Makes up to `limit` jobs due that would still pause for `longer_than` after an outage.
+        """Makes up to `limit` jobs due that would still pause for `longer_than` after an outage. Returns how many.
 
-        Those are the jobs whose last error has one of OUTAGE_ENDINGS.
-
-        Returns how many. That attempt no longer counts, so a service that comes and goes makes no job fail sooner.
+        The attempt that met the outage is refunded, so a service that comes and goes makes no job fail sooner.
         """
         is_far_off = _C.due_at > self._db.after(longer_than)
-        waits_after_outage = is_in(JobState.DELAYED) & MET_OUTAGE & _C.outages.between(1, _C.attempts)
+        has_attempt_to_refund = _C.outages.between(1, _C.attempts)
+        waits_after_outage = is_in(JobState.DELAYED) & MET_OUTAGE & has_attempt_to_refund
         paused = select(_C.id).select_from(_IN_ORDER).where(NEEDS_DISPATCH, is_far_off, unindexed(waits_after_outage))
         ended = await self._change(
             paused.order_by(_C.due_at).limit(limit),
@@ -162,10 +158,7 @@ class DispatchStore(SlottedStore):
 
     @changes
     async def end_pauses(self, *job_ids: UUID) -> list[Job]:
-        """Makes jobs that pause before a retry due now, and returns them.
-
-        Leaves out those that another call is changing.
-        """
+        """Makes jobs that pause before a retry due now, and returns them. Skips those that are locked."""
         ids = select(_C.id).where(_C.id.in_(job_ids))
         return await self._change(ids, is_pausing(self._db), due_at=self._db.current_time(), version=_C.version + 1)
 
@@ -175,9 +168,10 @@ class DispatchStore(SlottedStore):
         return [row["id"] for row in await self._db.rows(self._waiting_for_others, {"of_image": image_id})]
 
     async def _change(self, ids: Select[Any], condition: ColumnElement[bool], **values: object) -> list[Job]:
-        """Updates those of the rows that meet the condition and aren't locked."""
+        """Writes `values` to the jobs among `ids` that meet the condition and aren't locked, and returns them."""
         # The ids are read first, because the planner might join them with the whole backlog.
-        if not (found := (await self._db.execute(ids)).scalars().all()):
+        found = (await self._db.execute(ids)).scalars().all()
+        if not found:
             return []
         # A CTE, as in _taking_due.
         rows = select(_C.id).where(_C.id.in_(found), unindexed(condition))
@@ -217,13 +211,15 @@ class DispatchStore(SlottedStore):
 
     @cached_property
     def _marking_others(self) -> PreparedStatement:
-        waiting = lock_claimable(self._db)
-        # A worker may have claimed the job meanwhile. Then its message leads to nothing.
-        has_message = waiting.c.state.in_([JobState.QUEUED.value, JobState.OFFERED.value])
-        is_unclaimed = select(waiting.c.id).where(waiting.c.id == JOB_ID, has_message).exists()
-        others = is_one_of(self._db, select(waiting.c.id)) & (_C.id != JOB_ID) & unindexed(~IS_RUNNING)
-        of_the_group = (_C.asked_by == AskedBy.LINK) == bindparam("is_linked", type_=Boolean)
-        marking = update(RENDITIONS).where(others, of_the_group, is_unclaimed)
+        """Marks as QUEUED the image's other jobs that share the message of JOB_ID."""
+        claimable = lock_claimable(self._db)
+        # If a worker has claimed that job meanwhile, its message is used up, and the others need their own.
+        has_message = claimable.c.state.in_([JobState.QUEUED.value, JobState.OFFERED.value])
+        is_message_unused = select(claimable.c.id).where(claimable.c.id == JOB_ID, has_message).exists()
+        is_other_job = is_one_of(self._db, select(claimable.c.id)) & (_C.id != JOB_ID) & unindexed(~IS_RUNNING)
+        # The jobs that links ask for share one message, and the rest another.
+        is_in_group = (_C.asked_by == AskedBy.LINK) == bindparam("is_linked", type_=Boolean)
+        marking = update(RENDITIONS).where(is_other_job, is_in_group, is_message_unused)
         return self._db.prepared(marking.values(queued_columns(self._db, self._db.due())))
 
     @cached_property
@@ -254,5 +250,5 @@ class DispatchStore(SlottedStore):
 
 
 def _is_of_owner(owner: str | ColumnElement[Any]) -> ColumnElement[bool]:
-    """With `=`, PostgreSQL may go through all that is due, if nearly all of it has the same owner."""
+    """Tests for equality. With `=`, PostgreSQL may go through all that is due, if one owner has nearly all of it."""
     return _C.owner.between(owner, owner)

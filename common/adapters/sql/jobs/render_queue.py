@@ -163,7 +163,7 @@ def _next_call() -> ColumnElement[UUID]:
     )
 
 
-def _select_progress() -> Select[Any]:
+def _select_progress() -> Select[Any, bool, bool]:
     is_lost = _C.leased_until < func.now()
     is_passed_on = _IS_UNTAKEN & (_C.tried_by != "")
     return select(_C.reply, is_lost.label("is_lost"), is_passed_on.label("is_passed_on"))

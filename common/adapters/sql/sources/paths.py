@@ -1,13 +1,19 @@
-"""Orders the fetches and purges of sources' paths.
+"""Records what fetches have found at the paths of sources, and when a path was purged.
 
-common/domain/sources/fetch.py has the rule.
+A source serves pictures from an origin, such as a web server. A *path* is an owner and an image key. Its *holder* is
+the image that has the key: an upload, or a *copy* of the origin's file. A *purge* says that the copy is out of date.
+
+A *finding* is the result of one fetch from the origin. It *counts* unless the path was purged since the fetch began,
+a fetch that began later has found something else, or the path *refuses* the file. A path refuses a file that is hidden
+by a takedown, or that its owner has *closed* there, for example by trashing it. Only a finding that counts changes a
+copy, here and in `add_source_copy` and `JobStore.complete`.
 """
 
-from datetime import timedelta
-from typing import NamedTuple
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
 from uuid import UUID
 
-from sqlalchemy import delete, func, literal_column, select, update
+from sqlalchemy import ColumnElement, Select, Table, delete, func, literal_column, select, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import copy_columns, to_upload
@@ -41,33 +47,17 @@ _CANDIDATES = 10_000
 
 
 class Committed(NamedTuple):
-    """The outcome of a fetch that counted, or that has found a refused file and so changed nothing.
+    """The outcome of `PathStore.commit`."""
 
-    `holder`: the image that has the key afterwards. `withdrawn`: the copy that was deleted or retired.
-    """
-
-    holder: Upload | None
-    withdrawn: Image | None = None
-    is_refused: bool = False
+    holder: Upload | None  # the image that has the key afterwards
+    withdrawn: Image | None = None  # the copy that was deleted, or retired: kept, but no longer shown at its path
+    is_refused: bool = False  # the path refuses the file, so nothing has changed
 
 
 class PathStore(SlottedStore):
-    """Records what fetches have found at each path, and when it was purged.
-
-    A finding *counts* unless its path was purged since the fetch began, or a fetch that began later has found something
-    else. Nor does it count if its file is *refused*: it is hidden, or was trashed at that path.
-    `ImageStore.add_source_copy` adds a copy only if its finding counts.
-    `JobStore.complete` gives a copy its key only then, too.
-    """
-
     def __init__(self, database: Database) -> None:
         self._db = database
-        holds_key = (_C.key == OF_KEY) & (_C.owner == OF_OWNER) & ~_C.deleted
-        purged_at = select(PURGES.c.purged_at).where(PURGES.c.key_digest == OF_PURGE).scalar_subquery()
-        always_one_row = select(literal_column("1")).subquery().outerjoin(IMAGES, holds_key)
-        times = this_moment(database).label("now"), purged_at.label("purged_at")
-        refusals = IS_BLOCKED.label("is_blocked"), REMEMBERS_FILES.label("remembers_files")
-        self._looking_up = database.prepared(select(IMAGES, *STANDING, *times, *refusals).select_from(always_one_row))
+        self._looking_up = database.prepared(_select_path_state(database))
         self._selecting_refused = database.prepared(select(REFUSED_OF_SIZE.subquery()))
         self._selecting_remembered = database.prepared(REMEMBERED)
 
@@ -75,6 +65,7 @@ class PathStore(SlottedStore):
     async def look_up(self, owner: str, key: str) -> PathState:
         """Reads the path's state in one query."""
         (row,) = await self._db.rows(self._looking_up, _of_path(owner, key))
+        # NEVER marks a row that only serves as a lock. A time in the future means that the clock was set back.
         is_purged = row["purged_at"] is not None and NEVER < row["purged_at"] <= row["now"]
         upload = None if row["id"] is None else to_upload(row)
         return PathState(
@@ -114,26 +105,23 @@ class PathStore(SlottedStore):
 
     @changes
     async def commit(self, finding: Finding) -> Committed | None:
-        """Applies a finding to the copy that has the key, in one transaction.
-
-        Returns None if a purge or a later fetch has outdated the finding.
-
-        If the file is gone, this does what `ImageKeyStore.discard_copy` does. If it is only withheld, the copy is
-        retired and never deleted. It leaves an upload alone.
-        """
+        """Applies a finding to the path's copy. Returns None if a purge or a later fetch has outdated the finding."""
         async with self._db.transaction() as connection:
             holder = await lock_holder(self._db, connection, finding.owner, finding.key)
-            if not await record_finding(self._db, connection, finding):
-                is_for_refused = await connection.scalar(select(is_refused(OF_SHA256)), parameters_of(finding))
-                return Committed(holder, is_refused=True) if is_for_refused else None
-            if holder is None or holder.copy is None:
+            counts = await record_finding(self._db, connection, finding)
+            if not counts:
+                is_file_refused = await connection.scalar(select(is_refused(OF_SHA256)), parameters_of(finding))
+                return Committed(holder, is_refused=True) if is_file_refused else None
+            if holder is None or holder.copy is None:  # A fetch never changes an upload.
                 return Committed(holder)
-            if not finding.sha256:
-                withdraw = retire_copy if finding.is_withheld else withdraw_copy
-                withdrawn = await withdraw(self._db, connection, holder)
-                return Committed(None if withdrawn.deleted else withdrawn, withdrawn)
-            checking = update(IMAGES).where(_C.id == holder.id).values(copy_columns(finding.applied_to(holder)))
-            return Committed(to_upload((await connection.execute(checking.returning(IMAGES))).mappings().one()))
+            if finding.sha256:  # The origin has a file, so the copy records this check.
+                checking = update(IMAGES).where(_C.id == holder.id).values(copy_columns(finding.applied_to(holder)))
+                checked = (await connection.execute(checking.returning(IMAGES))).mappings().one()
+                return Committed(holder=to_upload(checked))
+            # The file is gone. If the origin only withholds it, the copy is retired, and never deleted.
+            withdraw = retire_copy if finding.is_withheld else withdraw_copy
+            withdrawn = await withdraw(self._db, connection, holder)
+            return Committed(holder=None if withdrawn.deleted else withdrawn, withdrawn=withdrawn)
 
     @searches
     async def sample_copies(self, owner: str, key_prefix: str, lookback: timedelta, limit: int) -> list[Upload]:
@@ -174,23 +162,29 @@ class PathStore(SlottedStore):
 
     @changes
     async def forget_paths(self, fetches_kept: timedelta, purges_kept: timedelta, limit: int) -> int:
-        """Forgets up to `limit` old fetches, and as many old purges.
+        """Forgets up to `limit` old fetches, and as many old purges. Returns the larger of the two counts."""
+        fetches = await self._delete_older(FETCHES, FETCHES.c.began_at, fetches_kept, limit)
+        purges = await self._delete_older(PURGES, PURGES.c.purged_at, purges_kept, limit)
+        return max(fetches, purges)
 
-        Returns the larger of the two counts.
-        """
-        counts = []
-        for table, time, kept in (
-            (FETCHES, FETCHES.c.began_at, fetches_kept),
-            (PURGES, PURGES.c.purged_at, purges_kept),
-        ):
-            old = (
-                select(table.c.key_digest)
-                .where(time < self._db.after(-kept))
-                .limit(limit)
-                .with_for_update(skip_locked=True)
-            )
-            counts.append((await self._db.execute(delete(table).where(table.c.key_digest.in_(old)))).rowcount)
-        return max(counts)
+    async def _delete_older(self, table: Table, time: ColumnElement[datetime], age: timedelta, limit: int) -> int:
+        old = select(table.c.key_digest).where(time < self._db.after(-age)).limit(limit)
+        deleting = delete(table).where(table.c.key_digest.in_(old.with_for_update(skip_locked=True)))
+        return (await self._db.execute(deleting)).rowcount
+
+
+def _select_path_state(database: Database) -> Select[*tuple[Any, ...]]:
+    """Selects one row for the path that `_of_path` names. Without a holder, the image's columns are null."""
+    holds_key = (_C.key == OF_KEY) & (_C.owner == OF_OWNER) & ~_C.deleted
+    always_one_row = select(literal_column("1")).subquery().outerjoin(IMAGES, holds_key)
+    return select(
+        IMAGES,
+        *STANDING,  # what decides who may see the holder
+        this_moment(database).label("now"),
+        select(PURGES.c.purged_at).where(PURGES.c.key_digest == OF_PURGE).scalar_subquery().label("purged_at"),
+        IS_BLOCKED.label("is_blocked"),  # by a takedown
+        REMEMBERS_FILES.label("remembers_files"),  # as closed
+    ).select_from(always_one_row)
 
 
 def _of_path(owner: str, key: str) -> dict[str, object]:
