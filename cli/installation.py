@@ -145,9 +145,9 @@ def run_with_ports[T](settings: Settings, work: Callable[[Ports], Awaitable[T]],
 def _sources_of(settings: Settings) -> list[Source]:
     if not settings.sources:
         return []  # This spares the command the import of the dialects.
-    from gateway.url_settings import served_sources
+    from gateway.url_settings import unserved_sources
 
-    return list(served_sources(settings).values())
+    return list(unserved_sources(settings).values())
 
 
 async def _check_database(settings: Settings, ports: Ports, *, only_reads: bool) -> None:

@@ -11,9 +11,9 @@ from common.domain.sources.source import Source
 from gateway.dialects import thumbor
 from gateway.dialects.url_parser import UrlParser
 from gateway.url_settings.imgproxy_config import imgproxy_config
-from gateway.url_settings.sources import check_url_settings, served_sources
+from gateway.url_settings.sources import check_url_settings, served_sources, unserved_sources
 
-__all__ = ["build_url_parser", "check_url_settings", "served_sources"]
+__all__ = ["build_url_parser", "check_url_settings", "served_sources", "unserved_sources"]
 
 
 def build_url_parser(settings: Settings, sources: Iterable[Source] | None = None) -> UrlParser:

@@ -32,6 +32,11 @@ def served_sources(settings: SourceSettings) -> dict[str, Source]:
     Raises WrongConfiguration.
     """
     check_url_settings(settings)
+    return unserved_sources(settings)
+
+
+def unserved_sources(settings: SourceSettings) -> dict[str, Source]:
+    """Returns the same sources for a command that shows no picture, and so needn't care whether they conflict."""
     return _complete_sources(_with_own_protections(settings), protective_preset(settings))
 
 
