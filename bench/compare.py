@@ -23,10 +23,10 @@ import typer
 from pebble import ProcessExpired, ProcessPool
 from PIL import Image, ImageChops, ImageCms, ImageFilter, ImageOps, ImageStat
 
+from bench.rendering import render_file
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect
-from worker.imaging.rendering import render_file
 
 SIDE = 64
 SECONDS = 30

@@ -2,9 +2,9 @@
 
 from measure import PICTURE, RESULT, STEPS, measured
 
+from bench.rendering import render_file
 from common.formats import Limits
 from common.runtime.distribution import installed_version
-from worker.imaging.rendering import render_file
 from worker.pool.render_process import keep_freed_memory
 
 LIMITS = Limits(pixels=50_000_000, frames=300, total_pixels=200_000_000)

@@ -220,8 +220,8 @@ class Settings(
             warn_of_unused(self)
         return self
 
-    def _account_of(self, owner: str) -> str:
-        """Returns the account that a source's `owner` names, which may be the name of a demo user."""
+    def account_of(self, owner: str) -> str:
+        """Returns the account that `owner` names. A demo user's images are stored under their tokens' `sub`."""
         if not self.has_demo_accounts:
             return owner
         return subject_of(owner) or owner

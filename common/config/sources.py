@@ -226,7 +226,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
         These don't say what is protected or private. To serve pictures, use `served_sources` in gateway/url_settings/.
         """
-        return build_sources(self.sources, self._account_of)
+        return build_sources(self.sources, self.account_of)
 
     @property
     def imgproxy_keys_and_salts(self) -> tuple[tuple[bytes, bytes], ...]:
@@ -236,7 +236,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
     def imgproxy_encryption_key(self) -> bytes:
         return b"".join(_decode_hex_list(self.imgproxy_source_url_encryption_key))
 
-    def _account_of(self, owner: str) -> str:
+    def account_of(self, owner: str) -> str:
         """Returns the account that a source's `owner` names. `Settings` overrides this to look up demo users."""
         return owner
 

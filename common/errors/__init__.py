@@ -4,165 +4,82 @@ Adapters raise nothing else, except a library's exception that shows a bug in th
 which HTTP status and which problem type belong to an error, and worker/consume.py what a worker does with its message.
 """
 
-from common.errors.access import (
-    HOW_TO_SIGN,
-    Forbidden,
-    InvalidLink,
-    InvalidTicket,
-    LinkExpired,
-    LinkObstacle,
-    SignatureNeeded,
-    TicketExpired,
-    Unauthorized,
-)
-from common.errors.accounts import AccountErasing, AccountInUse, AccountNotFound, EventsExpired, WebhookNotFound
-from common.errors.base import ImageProcessorError
-from common.errors.images import (
-    AddressUnknown,
-    BlobNotFound,
-    CloudUnknown,
-    FileLost,
-    FileWithheld,
-    ImageNotFound,
-    ImageTrashed,
-    InvalidPath,
-    NoSuchRendition,
-    NotYetPublic,
-    PreconditionFailed,
-    ProcessingFailed,
-    RenditionOfUpload,
-    ResultNotReady,
-    SourceUnknown,
-)
-from common.errors.installation import FolderNotMigrated, LaterMajorVersion, NotMigrated, WrongConfiguration
-from common.errors.jobs import PictureRefused, RenderFailed, RenderInterrupted, UnreadableMessage
-from common.errors.limits import (
-    SEND_SMALLER,
-    HeadersTooLarge,
-    QuotaExceeded,
-    RateLimited,
-    TooLarge,
-    TooManyRenditions,
-    TooManyTickets,
-    TooManyWebhooks,
-    readable_size,
-    too_large,
-)
-from common.errors.other_servers import ImportFailed, NoResponse, OriginFailed, OriginRefused
-from common.errors.requests import (
-    AddressRefused,
-    BadMultipart,
-    BadRequest,
-    InvalidParameter,
-    InvalidProcessing,
-    Misdirected,
-    NotAcceptable,
-    StalledBody,
-    UnsupportedOptions,
-)
-from common.errors.try_later import (
-    DISK_FULL,
-    Archived,
-    Full,
-    Overloaded,
-    PassedOn,
-    RemakePending,
-    ResultLost,
-    StoreFault,
-    TryLater,
-    Unavailable,
-    Unreadable,
-    VariantLost,
-)
-from common.errors.uploads import (
-    FileHidden,
-    FileTrashed,
-    IdempotencyMismatch,
-    KeyTaken,
-    NotUploaded,
-    UnsupportedMedia,
-    WouldUncover,
-)
-
-__all__ = [
-    "DISK_FULL",
-    "HOW_TO_SIGN",
-    "SEND_SMALLER",
-    "AccountErasing",
-    "AccountInUse",
-    "AccountNotFound",
-    "AddressRefused",
-    "AddressUnknown",
-    "Archived",
-    "BadMultipart",
-    "BadRequest",
-    "BlobNotFound",
-    "CloudUnknown",
-    "EventsExpired",
-    "FileHidden",
-    "FileLost",
-    "FileTrashed",
-    "FileWithheld",
-    "FolderNotMigrated",
-    "Forbidden",
-    "Full",
-    "HeadersTooLarge",
-    "IdempotencyMismatch",
-    "ImageNotFound",
-    "ImageProcessorError",
-    "ImageTrashed",
-    "ImportFailed",
-    "InvalidLink",
-    "InvalidParameter",
-    "InvalidPath",
-    "InvalidProcessing",
-    "InvalidTicket",
-    "KeyTaken",
-    "LaterMajorVersion",
-    "LinkExpired",
-    "LinkObstacle",
-    "Misdirected",
-    "NoResponse",
-    "NoSuchRendition",
-    "NotAcceptable",
-    "NotMigrated",
-    "NotUploaded",
-    "NotYetPublic",
-    "OriginFailed",
-    "OriginRefused",
-    "Overloaded",
-    "PassedOn",
-    "PictureRefused",
-    "PreconditionFailed",
-    "ProcessingFailed",
-    "QuotaExceeded",
-    "RateLimited",
-    "RemakePending",
-    "RenderFailed",
-    "RenderInterrupted",
-    "RenditionOfUpload",
-    "ResultLost",
-    "ResultNotReady",
-    "SignatureNeeded",
-    "SourceUnknown",
-    "StalledBody",
-    "StoreFault",
-    "TicketExpired",
-    "TooLarge",
-    "TooManyRenditions",
-    "TooManyTickets",
-    "TooManyWebhooks",
-    "TryLater",
-    "Unauthorized",
-    "Unavailable",
-    "Unreadable",
-    "UnreadableMessage",
-    "UnsupportedMedia",
-    "UnsupportedOptions",
-    "VariantLost",
-    "WebhookNotFound",
-    "WouldUncover",
-    "WrongConfiguration",
-    "readable_size",
-    "too_large",
-]
+from common.errors.access import HOW_TO_SIGN as HOW_TO_SIGN
+from common.errors.access import Forbidden as Forbidden
+from common.errors.access import InvalidLink as InvalidLink
+from common.errors.access import InvalidTicket as InvalidTicket
+from common.errors.access import LinkExpired as LinkExpired
+from common.errors.access import SignatureNeeded as SignatureNeeded
+from common.errors.access import TicketExpired as TicketExpired
+from common.errors.access import Unauthorized as Unauthorized
+from common.errors.accounts import AccountErasing as AccountErasing
+from common.errors.accounts import AccountInUse as AccountInUse
+from common.errors.accounts import AccountNotFound as AccountNotFound
+from common.errors.accounts import EventsExpired as EventsExpired
+from common.errors.accounts import WebhookNotFound as WebhookNotFound
+from common.errors.base import ImageProcessorError as ImageProcessorError
+from common.errors.images import AddressUnknown as AddressUnknown
+from common.errors.images import BlobNotFound as BlobNotFound
+from common.errors.images import CloudUnknown as CloudUnknown
+from common.errors.images import FileLost as FileLost
+from common.errors.images import FileWithheld as FileWithheld
+from common.errors.images import ImageNotFound as ImageNotFound
+from common.errors.images import ImageTrashed as ImageTrashed
+from common.errors.images import InvalidPath as InvalidPath
+from common.errors.images import NoSuchRendition as NoSuchRendition
+from common.errors.images import NotYetPublic as NotYetPublic
+from common.errors.images import PreconditionFailed as PreconditionFailed
+from common.errors.images import ProcessingFailed as ProcessingFailed
+from common.errors.images import RenditionOfUpload as RenditionOfUpload
+from common.errors.images import ResultNotReady as ResultNotReady
+from common.errors.images import SourceUnknown as SourceUnknown
+from common.errors.installation import FolderNotMigrated as FolderNotMigrated
+from common.errors.installation import LaterMajorVersion as LaterMajorVersion
+from common.errors.installation import NotMigrated as NotMigrated
+from common.errors.installation import WrongConfiguration as WrongConfiguration
+from common.errors.jobs import PictureRefused as PictureRefused
+from common.errors.jobs import RenderFailed as RenderFailed
+from common.errors.jobs import RenderInterrupted as RenderInterrupted
+from common.errors.jobs import UnreadableMessage as UnreadableMessage
+from common.errors.limits import SEND_SMALLER as SEND_SMALLER
+from common.errors.limits import HeadersTooLarge as HeadersTooLarge
+from common.errors.limits import QuotaExceeded as QuotaExceeded
+from common.errors.limits import RateLimited as RateLimited
+from common.errors.limits import TooLarge as TooLarge
+from common.errors.limits import TooManyRenditions as TooManyRenditions
+from common.errors.limits import TooManyTickets as TooManyTickets
+from common.errors.limits import TooManyWebhooks as TooManyWebhooks
+from common.errors.limits import readable_size as readable_size
+from common.errors.limits import too_large as too_large
+from common.errors.other_servers import ImportFailed as ImportFailed
+from common.errors.other_servers import NoResponse as NoResponse
+from common.errors.other_servers import OriginFailed as OriginFailed
+from common.errors.other_servers import OriginRefused as OriginRefused
+from common.errors.requests import AddressRefused as AddressRefused
+from common.errors.requests import BadMultipart as BadMultipart
+from common.errors.requests import BadRequest as BadRequest
+from common.errors.requests import InvalidParameter as InvalidParameter
+from common.errors.requests import InvalidProcessing as InvalidProcessing
+from common.errors.requests import Misdirected as Misdirected
+from common.errors.requests import NotAcceptable as NotAcceptable
+from common.errors.requests import StalledBody as StalledBody
+from common.errors.requests import UnsupportedOptions as UnsupportedOptions
+from common.errors.try_later import DISK_FULL as DISK_FULL
+from common.errors.try_later import Archived as Archived
+from common.errors.try_later import Full as Full
+from common.errors.try_later import Overloaded as Overloaded
+from common.errors.try_later import PassedOn as PassedOn
+from common.errors.try_later import RemakePending as RemakePending
+from common.errors.try_later import ResultLost as ResultLost
+from common.errors.try_later import StoreFault as StoreFault
+from common.errors.try_later import TryLater as TryLater
+from common.errors.try_later import Unavailable as Unavailable
+from common.errors.try_later import Unreadable as Unreadable
+from common.errors.try_later import VariantLost as VariantLost
+from common.errors.uploads import FileHidden as FileHidden
+from common.errors.uploads import FileTrashed as FileTrashed
+from common.errors.uploads import IdempotencyMismatch as IdempotencyMismatch
+from common.errors.uploads import KeyTaken as KeyTaken
+from common.errors.uploads import NotUploaded as NotUploaded
+from common.errors.uploads import UnsupportedMedia as UnsupportedMedia
+from common.errors.uploads import WouldUncover as WouldUncover

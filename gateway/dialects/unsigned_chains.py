@@ -3,8 +3,9 @@
 from itertools import dropwhile
 
 from common.domain.processings.processing import Processing
-from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Step, Trim
+from common.domain.steps import Margin, Pad, Resize
 from common.errors import SignatureNeeded
+from gateway.dialects.visible_watermark import may_cut
 
 # Each resize may cost as much as a whole URL without a chain.
 MAX_RESIZES = 3
@@ -17,10 +18,6 @@ def checked_chain(processing: Processing, *, refuses_crop_after_pad: bool = Fals
         raise SignatureNeeded([f"more than {MAX_RESIZES} resizes"])
     # Such a crop could cut off a watermark, or leave it on the padding beside the picture.
     from_first_pad = dropwhile(lambda step: not isinstance(step, Pad | Margin), processing.steps)
-    if refuses_crop_after_pad and any(map(_cuts, from_first_pad)):
+    if refuses_crop_after_pad and any(map(may_cut, from_first_pad)):
         raise SignatureNeeded(["a crop after a pad"])
     return processing
-
-
-def _cuts(step: Step) -> bool:
-    return isinstance(step, Crop | Trim) or (isinstance(step, Resize) and step.fit is Fit.FILL)

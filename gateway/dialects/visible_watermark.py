@@ -97,10 +97,10 @@ def _with_mark_on_trimmed(sized_steps: _SizedSteps, mark: Watermark, mark_size: 
     place is kept if it does. Otherwise the watermark goes to the nearest edges, before any padding is added.
     """
     padding_index = _first_padding_index(sized_steps.steps)
-    if any(map(_may_cut, sized_steps.steps[padding_index:])):
+    if any(map(may_cut, sized_steps.steps[padding_index:])):
         raise SignatureNeeded(["a crop after a pad"])
 
-    is_cut_later = any(map(_may_cut, sized_steps.steps[at:]))
+    is_cut_later = any(map(may_cut, sized_steps.steps[at:]))
     suits_any_size = at <= padding_index and not is_cut_later and _is_near_edges(mark, sized_steps.size_before(at))
     if suits_any_size and _is_mark_visible(sized_steps, mark, mark_size, at):
         return sized_steps.with_mark(at, _with_relative_offsets(mark, sized_steps.size_before(at)))
@@ -138,7 +138,7 @@ def _visible_part(sized_steps: _SizedSteps) -> Box | None:
     return None
 
 
-def _may_cut(step: Step) -> bool:
+def may_cut(step: Step) -> bool:
     return isinstance(step, Crop | Trim) or (isinstance(step, Resize) and step.fit is Fit.FILL)
 
 

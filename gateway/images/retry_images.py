@@ -27,12 +27,12 @@ async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: R
     Leaves out those that can't be made any more, as without their watermark. Raises what `add_named_rendition` does if
     that leaves none, or if the others exceed the quota.
     """
-    image = await _uncached(ports, caller, image_id)
+    image = await get_current_image(ports, caller, image_id)
     if image.is_trashed:
         raise ImageTrashed
     delayed = [job for job in await ports.catalog.all_jobs([image.id]) if job.state is JobState.DELAYED]
     if await end_pauses(ports, [job.id for job in delayed if not job.is_throttled(datetime.now(UTC))]):
-        image = await _uncached(ports, caller, image_id)
+        image = await get_current_image(ports, caller, image_id)
     failed = {each.id: parse(each.processing) for each in image.renditions if each.status is ImageStatus.FAILED}
     expected_bytes: dict[UUID, int] = {}
     for job_id, steps in list(failed.items()):
@@ -53,7 +53,7 @@ async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: R
     await keep_marks(ports, image.owner, failed.values())
     quota = await ports.quotas.quota_of(image.owner, policy.max_stored_bytes)
     jobs = await ports.renditions.retry_renditions(image, expected_bytes, datetime.now(UTC), quota)
-    image = await _uncached(ports, caller, image_id)
+    image = await get_current_image(ports, caller, image_id)
     if jobs:  # one message serves them all
         await publish(ports, jobs[0], policy.stale_after)
     return image, bool(jobs)
@@ -71,8 +71,3 @@ async def retry_all(
             "Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image."
         )
     return await retry_page(ports, selection, before, dry_run=dry_run)
-
-
-async def _uncached(ports: Ports, caller: Principal, image_id: UUID) -> Image:
-    """Reads the image from its rows, and updates the cache."""
-    return await get_current_image(ports, caller, image_id)

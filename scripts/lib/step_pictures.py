@@ -10,9 +10,9 @@ from uuid import UUID
 
 from PIL import Image, ImageDraw
 
+from bench.rendering import render_file
 from common.domain.processings.processing import parse
 from common.formats import Limits
-from worker.imaging.rendering import render_file
 
 PAGE = Path("docs/reference/processing.md")
 PICTURE = re.compile(r"!\[([^]]+)\]\((\.\./images/steps/[^)]+)\)")

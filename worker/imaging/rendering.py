@@ -8,10 +8,9 @@ An animation's frames pass through one by one, so memory depends on their size, 
 """
 
 import io
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import islice, repeat
-from pathlib import Path
 
 from PIL import Image
 
@@ -42,7 +41,7 @@ from worker.imaging.shared_decode import decode_or_share
 from worker.imaging.svg.cleaning import cleaned
 from worker.imaging.text.drawing import with_texts_kept
 from worker.imaging.watermark_files import with_marks
-from worker.pool.files import Files, open_files
+from worker.pool.files import Files
 
 _FOR_PLACEHOLDER = processing.parse("resize:100x100")
 
@@ -115,22 +114,6 @@ def read_embedded(files: Files, _processing_text: str, _limits: Limits, _options
     data = files.read_source()
     kind = recognize(data)
     return Metadata.read(data, kind).embedded() if kind else Embedded()
-
-
-def render_file(
-    source: Path,
-    target: Path,
-    processing_text: str,
-    limits: Limits,
-    marks: Sequence[Path] = (),
-    options: RenderOptions = DEFAULT_OPTIONS,
-) -> Rendered:
-    """Does what `render` does, in this process and without its protection.
-
-    For benchmarks, and for debugging a decoder.
-    """
-    with open_files(source, target, marks) as files:
-        return render(files, processing_text, limits, options)
 
 
 def _read_source(files: Files, limits: Limits, *, is_quick: bool) -> _Source:

@@ -15,13 +15,11 @@ from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, printable, text_table
 from common.domain.accounts.api_key import NAME, PREFIX, ApiKey
-from common.domain.accounts.demo_accounts import subject_of
 from common.domain.accounts.principal import Role
 from common.errors import InvalidParameter, WrongConfiguration
 
 if TYPE_CHECKING:
     from cli.access.keys.manage_keys import Revocation
-    from common.config.settings import Settings
 
 LIFETIME_UNITS = {"s": timedelta(seconds=1), "m": timedelta(minutes=1), "h": timedelta(hours=1), "d": timedelta(days=1)}
 COLUMNS = ("NAME", "ACCOUNT", "ROLE", "EXPIRES", "LAST USED")
@@ -54,7 +52,7 @@ def add(
         if data is not None:
             _prepare_folder(data)
         settings = quiet_settings(data)
-        account_id = _stored_account(settings, owner)
+        account_id = settings.account_of(owner)
         secret = run_with_ports(settings, lambda ports: issue_api_key(ports, name, account_id, role, lifetime))
     except InvalidParameter as error:
         argument = "NAME" if error.field == "name" else "--account"
@@ -142,17 +140,6 @@ def _prepare_folder(data: Path) -> None:
             migrate_folder(settings)
     else:
         migrate_folder(settings)
-
-
-def _stored_account(settings: Settings, account: str) -> str:
-    """Returns the account under which the images are stored.
-
-    `standalone` stores a demo user's images under the `sub` of that user's tokens. So in its folders, a login name such
-    as `user` is translated to that `sub`.
-    """
-    if not settings.has_demo_accounts:
-        return account
-    return subject_of(account) or account
 
 
 def _table_row(key: ApiKey) -> tuple[str, ...]:

@@ -47,9 +47,6 @@ at last `completed`
         return cls.QUEUED if cls.QUEUED in distinct else cls.UPLOADED
 
 
-FINAL = tuple(status for status in ImageStatus if status.is_final)
-
-
 class Priority(StrEnum):
     HIGH = "high"
     NORMAL = "normal"

@@ -15,11 +15,11 @@ from typing import Any
 
 from PIL import Image
 
+from bench.rendering import render_file
 from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.formats import Limits
 from tests.support.files.pictures import photo, photo_jpeg, photo_png, raw_png
-from worker.imaging.rendering import render_file
 
 GOOD = "good"
 LARGE = "large"

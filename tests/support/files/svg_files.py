@@ -6,8 +6,8 @@ import io
 import pytest
 from PIL import Image
 
+from bench.rendering import render_file
 from common.formats import Limits
-from worker.imaging.rendering import render_file
 
 RED = (255, 0, 0, 255)
 BLUE = (0, 0, 255, 255)

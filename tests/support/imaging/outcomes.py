@@ -7,9 +7,9 @@ from pathlib import Path
 
 import numpy
 
+from bench.rendering import render_file
 from common.errors import PictureRefused
 from common.formats import Limits
-from worker.imaging.rendering import render_file
 
 # Enough for every seed, so that what claims to be larger is refused quickly.
 LIMITS = Limits(pixels=4_200_000, frames=50, total_pixels=8_400_000)

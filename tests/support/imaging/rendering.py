@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 from PIL import Image
 
+from bench.rendering import render_file
 from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.processings import processing
 from common.domain.processings.render_options import RenderOptions
 from common.errors import PictureRefused
 from common.formats import Limits
-from worker.imaging.rendering import render_file
 
 LIMITS = Limits()
 RED = (255, 0, 0)

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
+from bench.rendering import render_file
 from common.domain.processings.processing import Processing, parse
 from common.domain.processings.render_options import DEFAULT_OPTIONS
 from common.errors import PictureRefused
 from common.formats import Limits, Size
 from tests.support.files.pictures import exif_block, jpeg, photo, png, with_exif
-from worker.imaging.rendering import render_file
 from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside
 from worker.pool.shared_size import shared_processing

@@ -8,10 +8,10 @@ from contextlib import suppress
 import pytest
 from PIL import Image, ImageChops
 
+from bench.rendering import render_file
 from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from worker.imaging.rendering import render_file
 from worker.imaging.svg import css
 
 RED = (255, 0, 0, 255)

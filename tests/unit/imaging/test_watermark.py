@@ -7,12 +7,12 @@ from uuid import UUID
 import pytest
 from PIL import Image, ImageSequence
 
+from bench.rendering import render_file
 from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from tests.support.files.pictures import BLACK, MARK, saved
 from tests.support.imaging.rendering import BLUE, GREEN, LIMITS, RED, WHITE, corners, is_near, quarters
 from worker.imaging import watermark_files
-from worker.imaging.rendering import render_file
 
 ID = "01936c2e-0000-7000-8000-00000000000a"
 STEP = f"watermark:{ID}"

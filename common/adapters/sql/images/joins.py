@@ -59,29 +59,28 @@ def has_others(renditions: FromClause = RENDITIONS) -> ColumnElement[bool]:
     return or_(renditions.c.id != renditions.c.image_id, other_id.is_not(None))
 
 
-def select_images(images: FromClause = IMAGES, *, is_postgres: bool, with_links: bool = False) -> Select[Any]:
+def select_images(*, is_postgres: bool, with_links: bool = False) -> Select[Any]:
     """Selects images with their listed renditions and checks, for `to_images`. The rows have no particular order.
 
-    `images` is the table, or a subquery with all of its columns. Any further columns are selected too.
     An image without renditions has one row, whose `id` is null. One row of each image has `has_labels`.
     `with_links`: also the renditions that only links have asked for.
     """
-    is_its = (_R.image_id == images.c.id) & (true() if with_links else IS_LISTED)
+    is_its = (_R.image_id == IMAGES.c.id) & (true() if with_links else IS_LISTED)
     if is_postgres:
         # The window function has the effect of OFFSET 0 in `join_image`.
         numbered = select(RENDITIONS, func.row_number().over().label("number")).where(is_its)
-        renditions: FromClause = numbered.correlate(images).lateral("rendition")
-        joined = images.outerjoin(renditions, true())
+        renditions: FromClause = numbered.correlate(IMAGES).lateral("rendition")
+        joined = IMAGES.outerjoin(renditions, true())
         is_leading = renditions.c.number == _ONE
     else:
         renditions = RENDITIONS.alias("rendition")
         is_wanted = true() if with_links else renditions.c.asked_by != IS_LISTED.right
-        joined = images.outerjoin(renditions, (renditions.c.image_id == images.c.id) & is_wanted)
+        joined = IMAGES.outerjoin(renditions, (renditions.c.image_id == IMAGES.c.id) & is_wanted)
         leading = select(_R.processing).where(is_its).order_by(_R.processing).limit(_ONE).offset(_ZERO)
-        is_leading = renditions.c.processing == leading.correlate(images).scalar_subquery()
+        is_leading = renditions.c.processing == leading.correlate(IMAGES).scalar_subquery()
 
     has_labels = renditions.c.id.is_(None) | is_leading
-    columns = _image_columns(images, has_long_columns=has_labels)
+    columns = _image_columns(IMAGES, has_long_columns=has_labels)
     own = [renditions.c[column.name] for column in _R]
     return select(*own, *columns, has_labels.label("has_labels")).select_from(joined)
 

@@ -55,12 +55,10 @@ class PendingDeletions:
         self._removing = db.prepared(_REMOVING.add_cte(_REMOVING_IMAGE.cte("image")) if db.is_postgres else _REMOVING)
 
     async def take_due(self, limit: int, hold: timedelta) -> list[Deletion]:
-        """See `ImageStore.take_due_deletions`."""
         rows = await self._db.rows(self._taking, {"at_most": limit, "due_in": self._db.due_in(hold)})
         return sorted(map(_to_deletion, rows), key=lambda deletion: deletion.id)
 
     async def remove(self, deletion_id: UUID) -> None:
-        """See `ImageStore.remove`."""
         parameters = {"of_deletion": deletion_id}
         if self._db.is_postgres:
             await self._db.rows(self._removing, parameters)

@@ -50,7 +50,6 @@ class TakedownTraces:
 
 
 async def find_traces(db: Database, hidden_file: HiddenFile) -> TakedownTraces:
-    """See `ImageStore.takedown_traces`."""
     async with db.scanning() as connection:
         trashed = (await connection.execute(_selecting_trashed(hidden_file))).all()
         events = await _invalidations(connection, hidden_file)
@@ -67,7 +66,6 @@ async def find_traces(db: Database, hidden_file: HiddenFile) -> TakedownTraces:
 
 
 async def bearing_marks(db: Database, mark_ids: Sequence[UUID], limit: int) -> list[UUID]:
-    """See `ImageStore.bearing_marks`."""
     only_mark = literal_column(_ONLY_MARK.format(position="strpos" if db.is_postgres else "instr"), Text)
     is_untrashed = select(_C.trashed_at.is_(None)).where(_C.id == _R.image_id).scalar_subquery()
     found: list[UUID] = []

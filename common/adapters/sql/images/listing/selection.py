@@ -19,7 +19,6 @@ _C = IMAGES.c
 async def candidate_ids(
     connection: AsyncConnection, selection: ImageSelection, before: UUID | None, limit: int
 ) -> list[UUID]:
-    """See `Catalog.candidate_ids`."""
     order = Order(has_before=before is not None, oldest_first=False)
     if selection.tag is not None:
         tags = await stored_variants(connection, selection.tag, selection.owner)
