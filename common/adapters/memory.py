@@ -15,7 +15,7 @@ from uuid import UUID
 from common.adapters.broker_messages import PriorityBuffer
 from common.domain.images.image import Image, Priority
 from common.domain.jobs.job import Job
-from common.domain.jobs.message import JobMessage, dead_letter_headers, encode
+from common.domain.jobs.message import JobMessage, dead_letter_headers, encode, encode_dead_letter
 from common.errors import PassedOn, Unavailable
 from common.ports.broker import Delivery
 from common.ports.render_calls import (
@@ -180,9 +180,10 @@ class MemoryQueue:
         )
 
     async def publish_dead(self, failed: Job) -> None:
-        job = JobMessage(job_id=failed.id, request_id=failed.request_id)
         self.dead_letters.append(
-            DeadMessage(body=encode(job), request_id=job.request_id, headers=dead_letter_headers(failed))
+            DeadMessage(
+                body=encode_dead_letter(failed), request_id=failed.request_id, headers=dead_letter_headers(failed)
+            )
         )
 
     async def depths(self) -> dict[str, int]:

@@ -104,6 +104,7 @@ class DeadLetters(Protocol):
     async def publish_dead(self, failed: Job) -> None:
         """Puts a failed image's message into the dead-letter queue.
 
+        Its body is that of `encode_dead_letter`.
         Its headers say why it failed: `x-failure-code`, `x-failure-detail`, `x-attempts`, `x-failed-at`, and
         `x-first-error`, `x-first-error-at`, `x-last-error`, `x-last-error-at` of the attempts before.
         """

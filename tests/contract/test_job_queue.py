@@ -1,6 +1,7 @@
 """The promises of the broker's ports, on every real broker and in memory."""
 
 import asyncio
+import json
 from contextlib import aclosing
 from dataclasses import replace
 from unittest.mock import AsyncMock
@@ -10,6 +11,7 @@ from prometheus_client import REGISTRY
 from pydantic import SecretStr
 
 from common.adapters.memory import MemoryQueue
+from common.domain.ids import uuid7
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage, decode
 from common.errors import Unavailable
@@ -313,6 +315,23 @@ async def test_rabbitmq_sends_no_more_than_the_capacity_of_each_priority(queues)
         held = await take(deliveries)
         await until_depths(queue, high=3, normal=3, low=3)
         await held.ack()
+
+
+@on("memory", "rabbitmq")
+async def test_a_dead_letter_names_the_image_and_still_leads_to_its_job(queues):
+    image_key = 'Schäden/"4711" 書.tif'
+    failed = failed_image(image_id=uuid7(), key=image_key, processing="flip", names={"a": "mirror", "b": "flip"})
+
+    await queues.open().publish_dead(failed)
+
+    [body] = await queues.set_aside()
+    assert json.loads(body) == {
+        "image_id": str(failed.image_id),
+        "rendition": "b",
+        "key": image_key,
+        "job_id": str(failed.id),
+    }
+    assert decode(body, None).job_id == failed.id
 
 
 @on("memory", "rabbitmq")

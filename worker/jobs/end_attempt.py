@@ -7,6 +7,7 @@ claim. The database refuses an old fence, so nothing changes then.
 import asyncio
 from datetime import timedelta
 
+from common.domain.images.image import Upload
 from common.domain.images.rendition import Cause, DelayCode, Failure, Remake, Result
 from common.domain.jobs.completion import EndedJob
 from common.domain.jobs.job import Check, Job, RetryPolicy
@@ -235,10 +236,18 @@ async def send_dead_letter(ports: Ports, job: Job) -> None:
         Unavailable: The row stays due, so the dispatcher sends the dead letter later.
     """
     if ports.dead_letters is not None:
-        await ports.dead_letters.publish_dead(job)
+        await ports.dead_letters.publish_dead(await _with_upload(ports, job))
     await ports.jobs.finish(job.id, job.fence)
     if job.rendition.failure is not None:
         DEAD_LETTERS.labels(job.rendition.failure.code).inc()
+
+
+async def _with_upload(ports: Ports, job: Job) -> Job:
+    """Reads the upload, which has the rendition's name and the image key. A deleted image's job stays without it."""
+    if isinstance(job.original, Upload):
+        return job
+    upload = await ports.images.upload(job.image_id)
+    return job if upload is None else job.with_upload(upload)
 
 
 async def _drop_result_of_deleted(ports: Ports, job: Job) -> None:

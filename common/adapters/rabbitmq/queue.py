@@ -28,7 +28,7 @@ from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, qu
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
 from common.domain.jobs.job import Job
-from common.domain.jobs.message import TRACEPARENT, JobMessage, dead_letter_headers, encode
+from common.domain.jobs.message import TRACEPARENT, JobMessage, dead_letter_headers, encode, encode_dead_letter
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports.broker import Delivery
@@ -65,11 +65,10 @@ class RabbitMqQueue:
 
     async def publish(self, job: JobMessage, priority: Priority) -> None:
         headers = {TRACEPARENT: job.traceparent} if job.traceparent else {}
-        await self._publish(JOBS, priority, _build_message(job, headers))
+        await self._publish(JOBS, priority, _build_message(encode(job), job.request_id, headers))
 
     async def publish_dead(self, failed: Job) -> None:
-        job = JobMessage(job_id=failed.id, request_id=failed.request_id)
-        message = _build_message(job, dead_letter_headers(failed))
+        message = _build_message(encode_dead_letter(failed), failed.request_id, dead_letter_headers(failed))
         message.expiration = DEAD_LETTER_TTL
         await self._publish(DEAD_LETTERS, "", message)
 
@@ -153,14 +152,14 @@ class RabbitMqQueue:
                 raise
 
 
-def _build_message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
+def _build_message(body: bytes, request_id: str, headers: Mapping[str, str | int]) -> Message:
     return Message(
-        encode(job),
+        body,
         headers=dict(headers),
         content_type="application/json",
         delivery_mode=DeliveryMode.PERSISTENT,
         message_id=str(uuid7()),
-        correlation_id=job.request_id,
+        correlation_id=request_id,
         timestamp=datetime.now(UTC),
         type="process-image",
     )

@@ -164,6 +164,12 @@ class Upload(KeyedOriginal, Labels):
     def is_trashed(self) -> bool:
         return isinstance(self.key_state, InTrash)
 
+    def name_of(self, rendition: Rendition) -> str | None:
+        """Returns a rendition's oldest name. A check has none, and neither has a picture that only a link asked for."""
+        if not self.names and rendition.is_first and rendition.processing != NO_PROCESSING:
+            return DEFAULT_NAME
+        return next((name for name, processing in self.names.items() if processing == rendition.processing), None)
+
 
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 

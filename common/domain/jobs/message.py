@@ -4,6 +4,8 @@ It says that something may be waiting for an image, and the image's row says wha
 
 So a message may be lost, or delivered twice. `image_id` is all that a reader needs: messages may get more members in
 later versions, and programs of both versions can run side by side.
+
+A dead letter is for people and their programs. Its `image_id` is always the image's, so it has the job's as `job_id`.
 """
 
 import json
@@ -12,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
-from common.domain.images.image import Priority
+from common.domain.images.image import Priority, Upload
 from common.domain.jobs.job import Job
 from common.errors import UnreadableMessage
 
@@ -43,16 +45,31 @@ def encode(message: JobMessage) -> bytes:
 def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -> JobMessage:
     """Reads a job's message from the body that the broker delivered.
 
-    Raises UnreadableMessage.
+    That may be a dead letter that somebody has moved back. Raises UnreadableMessage.
     """
     try:
         content = json.loads(body)
-        job_id = UUID(content["image_id"])
+        job_id = UUID(content.get("job_id") or content["image_id"])
     except ValueError, RecursionError, LookupError, TypeError, AttributeError:
         raise UnreadableMessage("The message is not a JSON object with the UUID of an image as image_id.") from None
     return JobMessage(
         job_id=job_id, request_id=request_id or "", queue=queue, is_quarantined=content.get("alone") is True
     )
+
+
+def encode_dead_letter(job: Job) -> bytes:
+    """Returns the body that says which rendition of which image has failed.
+
+    The rendition's name and the image key are null unless the job has its upload.
+    """
+    name = None
+    image_key = None
+    if isinstance(job.original, Upload):
+        name = job.original.name_of(job.rendition)
+        # A replacement that has failed never gets its key, but its owner knows it by that key.
+        image_key = job.original.key_state.key
+    content = {"image_id": str(job.image_id), "rendition": name, "key": image_key, "job_id": str(job.id)}
+    return json.dumps(content).encode()
 
 
 def dead_letter_headers(job: Job) -> dict[str, str | int]:

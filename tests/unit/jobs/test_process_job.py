@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 import errno
+import json
 from contextlib import aclosing
 from datetime import timedelta
 from pathlib import Path
@@ -692,6 +693,21 @@ async def test_a_brief_database_outage_costs_no_attempt(world: World, monkeypatc
     image = await world.images.job(world.image.id)
     assert image is not None
     assert (image.rendition.status, image.rendition.attempts, image.outages) == (ImageStatus.QUEUED, 1, 1)
+
+
+async def test_each_dead_letter_names_the_image_and_the_rendition(world):
+    world.renderer.error = PictureRefused(FailureCode.CORRUPT_IMAGE, "The file is damaged.")
+    await world.process_it()
+    image = await world.submit(dataclasses.replace(world.upload, further=("flip",)))
+
+    await world.work()
+
+    letters = [json.loads(each.body) for each in world.dead()]
+    assert {(each["image_id"], each["rendition"], each["job_id"]) for each in letters} == {
+        (str(world.image.id), "default", str(world.image.id)),
+        *((str(image.id), name, str(rendition.id)) for name, rendition in image.named().items()),
+    }
+    assert len(letters) == 3
 
 
 async def test_a_dead_letter_that_could_not_be_sent_is_sent_by_the_dispatcher(
