@@ -1,5 +1,6 @@
 """Turns the arguments of the client's methods into the paths, queries and bodies of requests."""
 
+import re
 from collections.abc import Iterable, Mapping
 from datetime import date
 from typing import Any
@@ -17,6 +18,15 @@ def request_fields(**fields: Any) -> dict[str, Any]:
     """Returns the fields that aren't None, with tags as a list, ready for JSON."""
     fields["tags"] = tag_list(fields.get("tags"))
     return {name: json_value(value) for name, value in fields.items() if value is not None}
+
+
+def request_id_header(request_id: str | None) -> dict[str, str]:
+    """Returns the header that chooses a request's id. Raises ValueError for an id that the service would ignore."""
+    if request_id is None:
+        return {}
+    if not re.fullmatch(r"[A-Za-z0-9._-]{1,128}", request_id):
+        raise ValueError('A request id has 1 to 128 letters, digits, ".", "_" or "-", as in "order-4711".')
+    return {"X-Request-ID": request_id}
 
 
 def json_value(value: Any) -> Any:

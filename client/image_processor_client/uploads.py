@@ -19,7 +19,7 @@ from typing import Any, BinaryIO, TypedDict, Unpack, cast
 from urllib.parse import quote
 from uuid import uuid4
 
-from image_processor_client.arguments import IMAGES, request_fields
+from image_processor_client.arguments import IMAGES, request_fields, request_id_header
 from image_processor_client.errors import Refused, Unreachable
 from image_processor_client.files import Body, Picture, opened, sha256_of, size_of
 from image_processor_client.resources import DirectUpload, Image, Priority, Ticket
@@ -76,6 +76,7 @@ class _Upload:
     size_bytes: int
     options: dict[str, Any]
     idempotency_key: str
+    request_id: str | None
 
 
 class Uploads:
@@ -95,6 +96,7 @@ class Uploads:
         priority: Priority | None = None,
         filename: str | None = None,
         idempotency_key: str | None = None,
+        request_id: str | None = None,
         tags: Iterable[str] | None = None,
         metadata: Mapping[str, Any] | None = None,
         public_from: datetime | str | None = None,
@@ -116,6 +118,8 @@ class Uploads:
             filename: The picture's name in the service. By default, the file's name.
             idempotency_key: A text of your choice. If you repeat an upload with the same key within 24 hours, you get
                 the first one's image. Even without it, a broken connection never makes two images.
+            request_id: Finds the upload and its jobs in the service's logs and dead letters. It is sent as
+                `X-Request-ID`, and has up to 128 letters, digits, `.`, `_` and `-`.
             tags: Up to 20 texts by which `images` finds the image.
             metadata: Up to 4 KiB of your own data, which the service only keeps.
             public_from, public_until: The image's links and paths work only between these times. Each is a datetime
@@ -148,7 +152,9 @@ class Uploads:
         )
         async with self._service.file_turn():
             with opened(picture) as (name, file):
-                upload = _Upload(file, filename or name, size_of(file), options, idempotency_key or str(uuid4()))
+                upload = _Upload(
+                    file, filename or name, size_of(file), options, idempotency_key or str(uuid4()), request_id
+                )
                 if upload.size_bytes <= MAX_FORM_BYTES and upload.size_bytes < self._smallest_refused_form_bytes:
                     return await self._upload_preferring_form(upload)
                 return await self._upload_preferring_direct(upload)
@@ -160,6 +166,7 @@ class Uploads:
         filename: str | None = None,
         key: str | None = None,
         idempotency_key: str | None = None,
+        request_id: str | None = None,
         **terms: Unpack[KeyedUploadOptions],
     ) -> Image:
         """Asks the service to fetch a picture from a host in its IMPORT_HOSTS.
@@ -167,7 +174,7 @@ class Uploads:
         The other arguments are those of `upload`.
         """
         body = request_fields(url=url, filename=filename, key=key, **terms)
-        headers = {IDEMPOTENCY_HEADER: idempotency_key or str(uuid4())}
+        headers = {IDEMPOTENCY_HEADER: idempotency_key or str(uuid4()), **request_id_header(request_id)}
         return cast(Image, await self._service.request_json("POST", IMAGES, json=body, headers=headers))
 
     async def create_ticket(
@@ -202,13 +209,15 @@ class Uploads:
         *,
         filename: str | None = None,
         key: str | None = None,
+        request_id: str | None = None,
         **terms: Unpack[KeyedUploadOptions],
     ) -> Image:
         """Uploads as `upload` does, but sends the bytes straight to the object store, whatever their size."""
         async with self._service.file_turn():
             with opened(picture) as (name, file):
-                upload_id = await self._send_direct(file, filename or name, request_fields(key=key, **terms))
-        return await self.complete_upload(upload_id)
+                options = request_fields(key=key, **terms)
+                upload_id = await self._send_direct(file, filename or name, options, request_id)
+        return await self.complete_upload(upload_id, request_id=request_id)
 
     async def begin_upload(
         self,
@@ -218,6 +227,7 @@ class Uploads:
         *,
         content_type: str | None = None,
         key: str | None = None,
+        request_id: str | None = None,
         **terms: Unpack[KeyedUploadOptions],
     ) -> DirectUpload:
         """Announces a file that somebody else will send, such as a phone.
@@ -231,17 +241,21 @@ class Uploads:
         body = request_fields(
             filename=filename, size_bytes=size_bytes, sha256=sha256, content_type=content_type, key=key, **terms
         )
-        return cast(DirectUpload, await self._service.request_json("POST", UPLOADS, json=body))
+        headers = request_id_header(request_id)
+        return cast(DirectUpload, await self._service.request_json("POST", UPLOADS, json=body, headers=headers))
 
-    async def complete_upload(self, upload_id: str, *, idempotency_key: str | None = None) -> Image:
+    async def complete_upload(
+        self, upload_id: str, *, idempotency_key: str | None = None, request_id: str | None = None
+    ) -> Image:
         """Makes an image of the file that `begin_upload` announced.
 
         Call it within an hour, after the file was sent.
 
-        `idempotency_key` is that of `upload`.
+        `idempotency_key` and `request_id` are those of `upload`. The image gets the request id of this call.
         """
         address = f"{UPLOADS}/{quote(str(upload_id), safe='')}/complete"
         headers = {IDEMPOTENCY_HEADER: idempotency_key} if idempotency_key else {}
+        headers |= request_id_header(request_id)
         return cast(Image, await self._service.request_json("POST", address, headers=headers))
 
     async def _upload_preferring_form(self, upload: _Upload) -> Image:
@@ -254,20 +268,24 @@ class Uploads:
             # Only the service's own limit is remembered. After a proxy's refusal, the next file tries a form again.
             if not _is_from_proxy(error):
                 self._smallest_refused_form_bytes = min(self._smallest_refused_form_bytes, upload.size_bytes)
-        upload_id = await self._send_direct(upload.file, upload.filename, upload.options)
-        return await self.complete_upload(upload_id, idempotency_key=upload.idempotency_key)
+        upload_id = await self._send_direct(upload.file, upload.filename, upload.options, upload.request_id)
+        return await self.complete_upload(
+            upload_id, idempotency_key=upload.idempotency_key, request_id=upload.request_id
+        )
 
     async def _upload_preferring_direct(self, upload: _Upload) -> Image:
         """Makes a direct upload, and falls back on a form if the service asks for one or the store is unreachable."""
         try:
-            upload_id = await self._send_direct(upload.file, upload.filename, upload.options)
+            upload_id = await self._send_direct(upload.file, upload.filename, upload.options, upload.request_id)
         except Refused as error:
             if error.send_to != IMAGES:
                 raise
             return await self._send_form(upload)
         except _StoreUnreachable as store_error:
             return await self._send_form_instead_of_store(upload, store_error)
-        return await self.complete_upload(upload_id, idempotency_key=upload.idempotency_key)
+        return await self.complete_upload(
+            upload_id, idempotency_key=upload.idempotency_key, request_id=upload.request_id
+        )
 
     async def _send_form_instead_of_store(self, upload: _Upload, store_error: Unreachable) -> Image:
         """Sends a large file in a form, because the object store is unreachable.
@@ -289,18 +307,18 @@ class Uploads:
             IMAGES,
             data=_form_fields(upload.options),
             files={"image": (_name_in_form(upload.filename), upload.file)},
-            headers={IDEMPOTENCY_HEADER: upload.idempotency_key},
+            headers={IDEMPOTENCY_HEADER: upload.idempotency_key, **request_id_header(upload.request_id)},
         )
         return image
 
-    async def _send_direct(self, file: BinaryIO, filename: str, options: dict[str, Any]) -> str:
+    async def _send_direct(self, file: BinaryIO, filename: str, options: dict[str, Any], request_id: str | None) -> str:
         """Announces and sends a file, and returns the id for `complete_upload`.
 
         If the file is too large, the service refuses it before any byte is sent.
         """
         size_bytes = size_of(file)
         sha256 = await self._service.network.run_slow(lambda: sha256_of(file, size_bytes))
-        announcement = await self.begin_upload(filename, size_bytes, sha256, **options)
+        announcement = await self.begin_upload(filename, size_bytes, sha256, request_id=request_id, **options)
         target = announcement["upload"]
         try:
             await self._service.request_signed(

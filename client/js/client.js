@@ -64,7 +64,7 @@ export class Client {
     // So that a tag which looks like a list stays one tag.
     const tagField = /^\s*\[/.test(tags?.[0]) ? "tag[]" : "tag"
     const body = formOf(fileOf(picture, filename), { ...terms, rendition, [tagField]: tags, metadata: metadata && JSON.stringify(metadata) })
-    return this.read(`${API}/images`, { ...readingAgain(picture, sending), method: "POST", body, headers: once(sending) })
+    return this.read(`${API}/images`, { ...readingAgain(picture, sending), method: "POST", body, headers: { ...once(sending), ...requestIdHeader(sending) } })
   }
 
   async uploadDirect(picture, options = {}) {
@@ -72,12 +72,13 @@ export class Client {
     const body = fileOf(picture, filename)
     const sha256 = hex(await crypto.subtle.digest("SHA-256", await bytesOf(body)))
     const json = { ...terms, filename: body.name, content_type: body.type || "application/octet-stream", size_bytes: body.size, sha256 }
-    const { id, upload } = await this.read(`${API}/uploads`, { ...sending, method: "POST", json })
+    const { id, upload } = await this.read(`${API}/uploads`, { ...sending, method: "POST", json, headers: requestIdHeader(sending) })
     // The length comes from the body. Browsers don't let a page set it.
     const headers = Object.entries(upload.headers).filter(([name]) => name.toLowerCase() !== "content-length")
     const put = () => send(this.#reachable(upload.url), { method: upload.method, headers, body, onProgress, signal: sending.signal })
     await retrying(put, { ...this.#limits, ...readingAgain(picture, sending) })
-    return this.read(`${API}/uploads/${id}/complete`, { ...sending, method: "POST", headers: sending.idempotencyKey && once(sending) })
+    const completing = { ...(sending.idempotencyKey && once(sending)), ...requestIdHeader(sending) }
+    return this.read(`${API}/uploads/${id}/complete`, { ...sending, method: "POST", headers: completing })
   }
 
   // The service calls itself PUBLIC_URL, and this client may know it by another name or below another path.
@@ -90,7 +91,7 @@ export class Client {
 
   async importUrl(url, options = {}) {
     const [terms, sending] = split(options)
-    return this.read(`${API}/images`, { ...sending, method: "POST", json: { url, ...terms }, headers: once(sending) })
+    return this.read(`${API}/images`, { ...sending, method: "POST", json: { url, ...terms }, headers: { ...once(sending), ...requestIdHeader(sending) } })
   }
 
   async ticket({ expiresIn, maxUploads, maxBytes, minWidth, minHeight, ...options } = {}) {
@@ -384,11 +385,18 @@ function split(options) {
   }
   const terms = { ...withTimesAsText(options), tags: typeof options.tags === "string" ? [options.tags] : options.tags }
   const sending = {}
-  for (const name of ["signal", "onProgress", "onRetry", "maxAttempts", "maxSeconds", "idempotencyKey"]) {
+  for (const name of ["signal", "onProgress", "onRetry", "maxAttempts", "maxSeconds", "idempotencyKey", "requestId"]) {
     if (name in terms) sending[name] = terms[name]
     delete terms[name]
   }
   return [terms, sending]
+}
+
+// The service would replace an id of another form with its own, without a word.
+function requestIdHeader({ requestId }) {
+  if (requestId == null) return {}
+  if (!/^[\w.-]{1,128}$/.test(requestId)) throw new TypeError('A request id has 1 to 128 letters, digits, ".", "_" or "-", as in "order-4711".')
+  return { "X-Request-ID": requestId }
 }
 
 // A file that can't be read fails like a broken connection, but sending it again can't help.

@@ -222,6 +222,8 @@ export interface UploadOptions extends Terms, Sending {
   respect_trash?: boolean
   /** By default, a random one for this call. */
   idempotencyKey?: string
+  /** Finds the upload and its jobs in the service's logs and dead letters. It is sent as `X-Request-ID`, and has up to 128 letters, digits, `.`, `_` and `-`. */
+  requestId?: string
 }
 
 export interface FormLimit {

@@ -58,6 +58,20 @@ test("a stalled body is repeated, and no other 400", async (t) => {
   assert.deepEqual(keys, [keys[0], keys[0]])
 })
 
+test("the request id goes with every way of uploading", async (t) => {
+  const ids = []
+  const url = await serving(t, ({ method, headers }, response) => {
+    if (method === "POST") ids.push(headers["x-request-id"])
+    response.end(JSON.stringify({ id: "1", upload: { method: "PUT", url: "/t/secret/file", headers: {} } }))
+  })
+  const client = new Client(url, () => "token")
+  await client.upload(photo, { requestId: "form" })
+  await client.uploadDirect(photo, { requestId: "direct" })
+  await client.importUrl(url, { requestId: "import" })
+  await assert.rejects(client.upload(photo, { requestId: "order 4711" }), TypeError)
+  assert.deepEqual(ids, ["form", "direct", "direct", "import"])
+})
+
 test("a remake returns the new picture", async () => {
   const image = await service.wait(await service.upload(photo, small))
   const { result, remaking } = await service.remake(image, "default", "resize:20")

@@ -178,3 +178,21 @@ async def test_a_large_file_is_repeated_whole_in_little_memory(client, service, 
         None,
     )
     assert [request.headers["Idempotency-Key"] for request in completions] == ["mine", "mine"]
+
+
+@pytest.mark.parametrize("kind", [Client, AsyncClient])
+async def test_the_request_id_goes_with_every_way_of_uploading(kind):
+    service = Service()
+    service.form_bytes = 10
+    client = either(kind, "http://service", lambda: "token", service)
+
+    await client.upload(bytes(50), request_id="order-4711")
+    await client.upload_direct(bytes(50), request_id="order-4711")
+    await client.import_url("http://origin/a.jpg", request_id="order-4711")
+    with pytest.raises(ValueError, match="A request id has"):
+        await client.upload(bytes(5), request_id="order 4711")
+    await client.close()
+
+    assert service.asked == [*FORM, *DIRECT, *DIRECT, "images"]
+    # The address of the file may be the object store's.
+    assert {each.headers.get("X-Request-ID") for each in service.requests if each.method == "POST"} == {"order-4711"}
