@@ -19,6 +19,7 @@ from common.domain.steps import Hidden
 from common.domain.visibility.bound_by_names import borrowed_placeholder
 from common.domain.visibility.hiding import image_hides, in_order, rendition_hides
 from common.domain.visibility.uncovering import hiding_renditions
+from common.formats import Format
 
 IMAGES = "/api/v1/images"
 WEBHOOKS = "/api/v1/webhooks"
@@ -160,7 +161,7 @@ the first
     width: int
     height: int
     frames: int | None = Field(description="1 for a still picture; null if it isn't known, as for a video")
-    pages: int | None = Field(description="how many a PDF has; null for a picture")
+    pages: int | None = Field(description="how many a PDF or a TIFF of several pages has; null for a picture")
     duration: float | None = Field(description="a video's, in seconds; null for other files")
     processing: str
     priority: Priority
@@ -205,6 +206,7 @@ the first
         values = {name: getattr(image, name) for name in _FROM_IMAGE} | key_fields(image.key_state)
         values |= {"renditions": renditions, "rendition": next(iter(renditions)) if image.first else None}
         values |= {"purge_at": retention.purge_at(image), "frames": image.known_frames}
+        values["pages"] = Format(image.content_type).document_pages(image.pages)
         resource = cls.model_validate(values, from_attributes=True)
         if hidden := image_hides(image):
             resource.hides = in_order(hidden)

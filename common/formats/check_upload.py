@@ -12,6 +12,8 @@ from common.formats.header import Content, FileBytes, Header
 from common.formats.metadata_blocks import has_metadata
 from common.formats.sent_as_text import conversion_refusal, is_converted
 from common.formats.sniffing import SNIFFED_BYTES, sniff
+from common.formats.tiff import read_tiff
+from common.formats.tiff_pages import count_pages
 from common.formats.unsupported import NAMED_BY, is_raw, refusal_of
 
 WINDOW_BYTES = 64 * 1024
@@ -47,19 +49,22 @@ def recognize(content: Content) -> Format | None:
     return Format.RAW if kind is Format.TIFF and is_raw(FileBytes(kind, content, Limits())) else kind
 
 
-def read_header(content: Content, limits: Limits) -> Header:
+def read_header(content: Content, limits: Limits, page: int = 1) -> Header:
     """Recognizes the format, and returns its header, such as a PngHeader.
 
     Raises UnsupportedMedia if the file is damaged, cut off or of a kind that isn't decoded, and TooLarge if the picture
     is over a limit. Whatever the file claims, this takes little time and memory. It finds most files that are cut off;
     the decoders find the rest. It refuses a format that is measured in the sandbox.
+
+    `page` counts only in a format with pages. Raises InvalidProcessing if the file lacks it.
     """
     head = content[:NAMED_BY]
     kind = sniff(head) or sniff(content[:SNIFFED_BYTES])
     if kind is None or kind not in READERS:
         raise refusal_of(head)
     try:
-        return READERS[kind](FileBytes(kind, content, limits))
+        file = FileBytes(kind, content, limits)
+        return read_tiff(file, page) if kind is Format.TIFF else READERS[kind](file)
     except TooLarge, UnsupportedMedia:
         # A signature in ASCII survives a conversion to text, but the sizes behind it don't.
         if is_converted(head):
@@ -161,4 +166,5 @@ def _summary(found: Header, file: FileBytes) -> Header:
         frames=found.frames,
         loops=found.loops,
         has_metadata=has_metadata(file),
+        pages=count_pages(file) if found.kind is Format.TIFF else None,
     )

@@ -32,7 +32,8 @@ class Header:
     """What a file says about its picture, read without decoding pixels.
 
     `size` is the picture's as it is stored, before EXIF's `orientation` is applied. `loops` says how often an animation
-    is shown; 0 means for ever. `has_metadata`: it has XMP, IPTC or EXIF. Only `inspect` looks for that.
+    is shown; 0 means for ever. `has_metadata`: it has XMP, IPTC or EXIF. Only `inspect` looks for that,
+    and only it counts the `pages` of a format that has them.
     """
 
     kind: Format
@@ -40,6 +41,7 @@ class Header:
     orientation: int = 1
     frames: int = 1
     loops: int = 0
+    pages: int | None = field(default=None, compare=False)
     has_metadata: bool = field(default=False, compare=False)
 
     @property

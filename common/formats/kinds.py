@@ -64,6 +64,16 @@ class Format(StrEnum):
         return self.traits.is_drawn
 
     @property
+    def has_pages(self) -> bool:
+        """Whether a file of this format can have several pages."""
+        return self.traits.has_pages
+
+    def document_pages(self, pages: int | None) -> int | None:
+        """Returns the `pages` that users see for a file with so many. A TIFF of one page is a picture, and has none."""
+        is_picture = pages == 1 and self.is_written
+        return None if is_picture else pages
+
+    @property
     def is_video(self) -> bool:
         return self.startswith("video/")
 
@@ -138,6 +148,7 @@ class Traits:
     default_output: Format | None = None
     """What an upload becomes if it doesn't keep its format."""
     is_drawn: bool = False
+    has_pages: bool = False
     is_attachment: bool = False
     """A browser must not open the original, which may have scripts or be of any kind."""
     is_cleaned: bool = False
@@ -262,6 +273,7 @@ _TRAITS = {
         signature=rb"II\*\x00|MM\x00\*",
         reader="common.formats.tiff:read_tiff",
         decoder="worker.imaging.decoding.tiff:decode_tiff",
+        has_pages=True,
         bytes_per_pixel=4,
     ),
     Format.BMP: Traits(
@@ -329,6 +341,7 @@ _TRAITS = {
         is_drawn=True,
         is_attachment=True,
         is_measured=True,
+        has_pages=True,
         opt_in="pdf",
         loads=("worker.imaging.pdf.library:load",),
         sample=samples.PDF,

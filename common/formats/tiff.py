@@ -1,4 +1,4 @@
-"""Reads the first page of a TIFF: its fields, and whether the file contains all pixels that they list.
+"""Reads one page of a TIFF: its fields, and whether the file contains all pixels that they list.
 
 Other pages, and fields that say nothing about pixels, may be damaged or missing.
 Source: TIFF 6.0, sections 2 (directories), 3 to 8 (fields), 10 and 11 (fax), 15 (tiles) and 22 (JPEG).
@@ -12,6 +12,7 @@ from common.formats import Size
 from common.formats.exif import orientation_of
 from common.formats.header import FileBytes, Header
 from common.formats.tiff_directory import Directory
+from common.formats.tiff_pages import find_page, size_in
 from common.formats.unsupported import refuse_raw
 
 WIDTH = 256
@@ -114,10 +115,11 @@ class TiffHeader(Header):
                 yield down if self.is_tiled else min(down, height - y)
 
 
-def read_tiff(data: FileBytes) -> TiffHeader:
-    directory = Directory(data)
-    refuse_raw(data, directory)
-    size = directory.number(WIDTH), directory.number(HEIGHT)
+def read_tiff(data: FileBytes, page: int = 1) -> TiffHeader:
+    """Returns the header of a page, counted from 1. Raises InvalidProcessing if there is no such page."""
+    refuse_raw(data, Directory(data))
+    directory = find_page(data, page)
+    size = size_in(directory)
     data.check_size(size)
     compression = directory.number(COMPRESSION, PLAIN)
     if compression not in _COMPRESSIONS:

@@ -7,6 +7,7 @@ Source: TIFF 6.0, section 2.
 
 import struct
 from collections.abc import Iterator
+from itertools import islice
 
 from common.formats.header import FileBytes
 
@@ -34,10 +35,16 @@ class Directory:
             (start,) = data.unpack(f"{self.order}I", 4)
         (entries,) = data.unpack(f"{self.order}H", start)
         self._end = start + 2 + _ENTRY_BYTES * entries
+        self._start = start
+        data.spend(entries)
+        table = data.take(start + 2, _ENTRY_BYTES * entries)
         self._fields: dict[int, tuple[int, int, int]] = {}
-        for entry in range(start + 2, self._end, _ENTRY_BYTES):
-            tag, kind, count = data.unpack(f"{self.order}HHI4x", entry)
-            self._fields.setdefault(tag, (kind, count, entry))
+        for index, (tag, kind, count) in enumerate(struct.iter_unpack(f"{self.order}HHI4x", table)):
+            self._fields.setdefault(tag, (kind, count, start + 2 + _ENTRY_BYTES * index))
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._fields
 
     def __contains__(self, tag: int) -> bool:
         return tag in self._fields
@@ -77,13 +84,21 @@ class Directory:
         """Yields the first few directories below this one, and those of the next few pages."""
         for start in self.numbers(_SUBDIRECTORIES, _MAX_DIRECTORIES):
             yield Directory(self._data, start)
+        yield from islice(self.chain(), 1, 1 + _MAX_DIRECTORIES)
+
+    def chain(self) -> Iterator[Directory]:
+        """Yields this directory and those that follow it, each once. Raises UnsupportedMedia if one is cut off."""
         directory = self
-        for _ in range(_MAX_DIRECTORIES):
+        seen = set()
+        while True:
+            yield directory
+            seen.add(directory._start)
+            if directory._end + _INLINE_BYTES > self._data.size:
+                return  # some writers leave out the last directory's link
             (start,) = self._data.unpack(f"{self.order}I", directory._end)
-            if not start:
+            if not start or start in seen:
                 return
             directory = Directory(self._data, start)
-            yield directory
 
     def _values_at(self, tag: int, value_bytes: int) -> int:
         _, count, entry = self._fields[tag]

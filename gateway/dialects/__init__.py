@@ -65,7 +65,7 @@ class Description(NamedTuple):
     needs_placeholder: bool = False
     needs_orientation: bool = False
     thumbnail_side: int = 0  # 0 if it needs no pixels
-    page: int | None = None  # of a PDF
+    page: int | None = None  # of a document
     second: Decimal | None = None  # of a video
 
 
@@ -80,6 +80,7 @@ class Original:
         orientation: EXIF's orientation if the URL wants it undone, and otherwise 1.
         duration: The length of a video, in seconds.
         bindings: What the image's own renditions hide from its path.
+        pages: The number of pages of a PDF or a TIFF, if they have been counted.
     """
 
     kind: Format
@@ -90,6 +91,12 @@ class Original:
     orientation: int = 1
     duration: float | None = None
     bindings: tuple[Binding, ...] = ()
+    pages: int | None = None
+
+    @property
+    def may_be_document(self) -> bool:
+        """Whether it has pages to choose from, or may have because they haven't been counted."""
+        return self.kind.has_pages and (self.pages is None or self.kind.document_pages(self.pages) is not None)
 
     @classmethod
     def of(cls, image: Viewed, orientation: int = 1) -> Self:
@@ -107,6 +114,7 @@ class Original:
             orientation=orientation,
             duration=upload.duration,
             bindings=bindings,
+            pages=upload.pages,
         )
 
 
@@ -145,7 +153,7 @@ class UrlOptions:
     fallback: str | None = None
     """The picture to show if the original is missing: a path in the same source, or for imgproxy an address."""
     page: int = 1
-    """The page of a PDF. `processing` needs the size of this page."""
+    """The page of a document. `processing` needs the size of this page."""
     as_stored: bool = False
     """Whether the steps are meant for the pixels as the file has them, without EXIF's orientation."""
     marks: tuple[Mark, ...] = ()

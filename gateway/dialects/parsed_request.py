@@ -25,6 +25,7 @@ from common.domain.visibility.viewers import STRANGER, Standing, Switch, View, V
 from common.errors import InvalidParameter
 from common.formats import Format
 from gateway.dialects import CACHED_OPTIONS, Original, UrlOptions
+from gateway.dialects.further_pages import check_page_shown
 from gateway.dialects.lighter_output import lighter_canonical
 from gateway.dialects.protections import all_protections, covers_of
 from gateway.dialects.stamps import (
@@ -135,9 +136,10 @@ class ParsedRequest:
         requested = at_focus(self.options.processing(original), original.focus, original.kind, original.size)
         description = self.options.description
         if description and description.page:
-            page = description.page if original.kind is Format.PDF else None
+            page = description.page if original.may_be_document else None
             requested = replace(requested, page=page, second=description.second)
-        requested.check_page(original.kind, None)
+        requested.check_format_has_page(original.kind)
+        check_page_shown(self.source, original.kind, requested.page or 1)
         if requested.format is Format.SVG and original.kind is not Format.SVG:
             raise InvalidParameter("format", "can be svg only if the original is an SVG; choose another, such as png")
         return requested

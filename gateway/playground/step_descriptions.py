@@ -68,7 +68,7 @@ _OUTPUT_STEPS = (
         ("background:ffffff",),
         (ArgumentFacts("color", "color"),),
     ),
-    StepFacts("page", "Picks a page of a PDF.", ("page:2",), _one_integer("number", 1, MAX_PAGE)),
+    StepFacts("page", "Picks a page of a PDF or a TIFF.", ("page:2",), _one_integer("number", 1, MAX_PAGE)),
     StepFacts(
         "second",
         "Picks the frame of a video at this time.",

@@ -104,7 +104,7 @@ class Describer:
             size=original.size,
             size_bytes=upload.size_bytes,
             frames=original.frames,
-            pages=upload.pages,
+            pages=original.kind.document_pages(upload.pages),
             focus=original.focus,
             placeholder=placeholder,
             result_size=lambda: subject.request.processing(original).size_after(original.size),

@@ -1,6 +1,6 @@
 """Reads the facts about an image's file that the database doesn't store.
 
-These are its EXIF orientation, whether it is a photo, and the size of a PDF's page. Only a few URLs need them, so they
+These are its EXIF orientation, whether it is a photo, and the size of a later page. Only a few URLs need them, so they
 are read on demand. Concurrent requests share each read, and the results are cached in the image's *record* (see
 records.py). The record also remembers workers' recent failures, so that a hopeless render isn't repeated at once.
 """
@@ -23,6 +23,8 @@ from common.ports.work_limits import WorkLimits
 from common.runtime.coalescer import Coalescer
 from common.usecases.fetch_file import fetch_file, temporary_paths
 from gateway.client_wait import LONGEST_WAIT_SECONDS
+from gateway.dialects import Original
+from gateway.dialects.further_pages import check_page_shown
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import WorkerCall, measure_on_worker
 from gateway.images.copy_files import located_original
@@ -47,7 +49,7 @@ class _FactRequest(NamedTuple):
 
 
 class _PageRequest(NamedTuple):
-    """A PDF's page to measure, and the visitor who pays for that."""
+    """A document's page to measure, and the visitor who pays for that."""
 
     upload: Viewed
     number: int
@@ -82,16 +84,20 @@ class FileFacts:
         return bool(await self._cached_or_read(upload, "is photo"))
 
     async def at_page(self, upload: Viewed, page: int, visitor: Visitor) -> Viewed:
-        """Returns the upload with the width and height of this page, if it is a PDF. Other uploads are unchanged.
+        """Returns the upload with the width and height of this page, if it is a document, and else unchanged.
 
         Measuring a page costs the budget as much as a new variant.
 
         Raises InvalidProcessing if the page isn't there, ProcessingFailed, RateLimited, and what `measure_on_worker`
         does.
         """
-        if page == 1 or upload.content_type != Format.PDF:
+        if page == 1:
             return upload
-        Processing(page=page).check_page(Format.PDF, upload.pages)
+        original = Original.of(upload)
+        if not original.may_be_document:
+            return upload
+        check_page_shown(visitor.source, original.kind, page)
+        Processing(page=page).check_page(original.kind, upload.pages)
         # The reply is a size or a failure, from the record if a worker was asked lately.
         reply = self._records.image(upload.id).pages.get(page) or self.failure_of(upload, page)
         if reply is None:

@@ -162,7 +162,7 @@ def _checked_image(
     options = request.options
     renditions = options.renditions
     size = header.upright_size
-    pages = measured.pages if measured else None
+    pages = measured.pages if measured else header.pages
 
     check_format_allowed(options, header.kind)
     if header.kind in rules.missing_formats:

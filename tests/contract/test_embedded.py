@@ -194,3 +194,19 @@ async def test_every_index_gives_the_same_pages(images, monkeypatch, few):
             found += page
             position = {"before": page[-1].id, "before_taken": page[-1].embedded.taken_at if wanted.by_taken else ""}
         assert [each.id for each in found] == [each.id for each in expected], wanted
+
+
+async def test_a_tiff_that_was_read_before_is_requested_for_its_pages(images):
+    tiff_id = await with_facts(images, FACTS, content_type="image/tiff")
+    other_id = await with_facts(images, FACTS)
+    before = await images.get(tiff_id)
+
+    await images.request_readings([tiff_id, other_id])
+    assert await images.awaiting_reading([tiff_id, other_id]) == {tiff_id}
+    await images.record_pages(tiff_id, 3)
+    await images.record_pages(tiff_id, 4)
+    await images.request_readings([tiff_id])
+
+    after = await images.get(tiff_id)
+    assert (after.pages, after.embedded, after.version) == (3, FACTS, before.version + 1)
+    assert not await images.awaiting_reading([tiff_id])

@@ -18,8 +18,9 @@ from common.domain.processings.size_limits import check_size
 from common.domain.steps.output import MAX_SECOND
 from common.errors import PictureRefused
 from common.formats import Format, Limits
-from common.formats.check_upload import measured_format
-from common.formats.header import Header
+from common.formats.check_upload import measured_format, read_header, recognize
+from common.formats.header import FileBytes, Header
+from common.formats.tiff_pages import count_pages
 from common.formats.unsupported import missing_extra
 from worker.imaging.decoding import checked_header, damage_is_refused, frames_of
 from worker.imaging.decoding.picture import Frame, VectorFrame
@@ -57,13 +58,20 @@ def header_of(data: bytes, processing: Processing, limits: Limits) -> Header:
 
 
 def measure(files: Files, processing_text: str, limits: Limits, _options: RenderOptions) -> Measured:
-    """A RenderFunction that measures a file, or the processing's page of a PDF.
+    """A RenderFunction that measures a file, or the processing's page of a document.
 
     It writes nothing.
     """
     data = files.read_source()
-    if (kind := measured_format(data)) is None or kind is Format.PDF:
-        return measure_page(data, parse(processing_text).page or 1)
+    page = parse(processing_text).page or 1
+    kind = recognize(data)
+    if kind is Format.TIFF:
+        with damage_is_refused():
+            width, height = read_header(data, limits, page).upright_size
+            pages = count_pages(FileBytes(kind, data, limits))
+        return Measured(width=width, height=height, pages=pages)
+    if kind is None or kind is Format.PDF or not kind.traits.is_measured:
+        return measure_page(data, page)
     with damage_is_refused():
         (width, height), seconds = _decoder_of(kind).measure(data, limits)
     duration = round(min(max(seconds or 0.0, 0.0), MAX_SECOND), 3) if kind.is_video else None

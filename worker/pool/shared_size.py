@@ -49,6 +49,8 @@ def needed_size(size: Size, requested: Processing) -> Size | None:
     # The shared picture depends on the other renditions, and what `fill:auto` keeps must not.
     if resize is None or resize.focus is None or requested.second is not None:
         return None
+    if (requested.page or 1) > 1:  # the shared picture shows the first page
+        return None
     target = resize.size_after(size)
     if resize.fit is Fit.FIT:
         return target

@@ -1,6 +1,10 @@
-"""Read the embedded facts of files that no job renders: after `processing=none`, and for `read-embedded`."""
+"""Read the embedded facts of files that no job renders: after `processing=none`, and for `read-embedded`.
+
+A stored TIFF also gets its number of pages here.
+"""
 
 from datetime import timedelta
+from pathlib import Path
 
 from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
 from common.domain.images.image import Original
@@ -10,8 +14,10 @@ from common.formats import Format
 from common.formats.metadata_blocks import can_have_metadata
 from common.observability.telemetry import log
 from common.ports import Ports
+from common.ports.render_calls import MEASURE_SECONDS
 from common.ports.renderer import Renderer
 from common.runtime.overlap import overlap
+from common.usecases.announce import announce_images
 from common.usecases.fetch_file import fetch_file, full_disk_is_an_outage, temporary_paths
 from common.usecases.record_embedded import record_embedded
 from worker.renders.render_slots import RenderSlots
@@ -60,4 +66,18 @@ class EmbeddedReader:
         with full_disk_is_an_outage(), temporary_paths() as new_path:
             content = await fetch_file(self._ports, file.raw_object, new_path)
             async with self._slots.slot(Lane(file.owner)):
-                return await self._renderer.read_embedded(content, file.owner)
+                embedded = await self._renderer.read_embedded(content, file.owner)
+                pages = await self._count_pages(file, content) if file.has_uncounted_pages else None
+        if pages:
+            await self._ports.embedded.record_pages(file.id, pages)
+            await announce_images(self._ports, await self._ports.catalog.images_by_id([file.id]))
+        return embedded
+
+    async def _count_pages(self, file: Original, content: Path | bytes) -> int | None:
+        """Returns None if the file is damaged or beyond today's limits. Its facts are still worth storing then."""
+        try:
+            return (await self._renderer.measure(content, file.owner, MEASURE_SECONDS)).pages
+        except RenderFailed as error:
+            log.warning("pages not counted", image_id=str(file.id), detail=error.detail)
+            await self._ports.embedded.give_up_reading(file.id)
+            return None

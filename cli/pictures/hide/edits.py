@@ -27,7 +27,7 @@ def losses(image: Image, edit: Edit, redacted: RedactedPicture) -> list[str]:
             f"{image['width']}x{image['height']}, so URLs that name an area in pixels need new numbers"
         )
     if (image["pages"] or 0) > 1:
-        lost.append(f"all but one of the PDF's {image['pages']} pages")
+        lost.append(f"all but one of the document's {image['pages']} pages")
     if image["duration"] or image["content_type"] in ("image/svg+xml", "application/pdf"):
         lost.append(f"the type {image['content_type']}, because the copy is a plain picture")
     for name, rendition in image["renditions"].items():

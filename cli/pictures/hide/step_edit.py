@@ -15,7 +15,7 @@ from common.domain.steps import Hidden, Redact
 from common.domain.visibility.hiding import PARTS, Binding, hidden_by, hiding_steps
 from common.domain.visibility.uncovering import dropped_step
 from common.errors import InvalidProcessing
-from common.formats import Size
+from common.formats import Format, Size
 from image_processor_client import AsyncClient, Refused
 from image_processor_client.resources import Image
 
@@ -180,7 +180,7 @@ class StepEdit:
         _, _, original_format = image["content_type"].partition("/")
         if original_format in ANIMATED_FORMATS:
             return original_format
-        is_opaque = original_format == "jpeg" or image["pages"] or image["duration"]
+        is_opaque = original_format == "jpeg" or image["content_type"] == Format.PDF or image["duration"]
         return "jpeg" if is_opaque else "webp"
 
 

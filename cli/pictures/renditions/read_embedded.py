@@ -1,4 +1,4 @@
-"""`image-processor read-embedded`: has the workers read the captions of images that are stored already."""
+"""`image-processor read-embedded`: has the workers read the captions and count the pages of stored images."""
 
 import asyncio
 import time
@@ -33,7 +33,7 @@ class Reading:
         report = self._report
         async with in_background(self._count_unread(selection)):
             async for page in self._pages(selection):
-                unread_ids = [image.id for image in page if image.embedded is None]
+                unread_ids = [image.id for image in page if _is_unread(image)]
                 report.selected += len(page)
                 report.unchanged += len(page) - len(unread_ids)
                 if unread_ids:
@@ -52,7 +52,7 @@ class Reading:
         """This pass is far quicker than the workers, so it misses few files that they have read meanwhile."""
         count = 0
         async for page in self._pages(selection):
-            count += sum(image.embedded is None for image in page)
+            count += sum(map(_is_unread, page))
         self._report.total = count
 
     async def _wait_until_at_most(self, count: int) -> None:
@@ -66,7 +66,7 @@ class Reading:
             await self._print_progress_if_due()
 
     def _count(self, image: Image) -> None:
-        if image.embedded is not None:
+        if not _is_unread(image):
             self._report.done += 1
         elif image.is_copy:
             self._report.skipped.add(COPY_NOT_READ)
@@ -80,6 +80,10 @@ class Reading:
         self._report.print_progress(self._report.progress())
         if self._requested:
             await count_processes(self._ports, self._report)
+
+
+def _is_unread(image: Image) -> bool:
+    return image.embedded is None or image.has_uncounted_pages
 
 
 def totals(report: Report) -> list[str]:

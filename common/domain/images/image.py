@@ -16,6 +16,7 @@ from common.domain.images.key_state import UNKEYED, Awaits, Holds, InTrash, KeyS
 from common.domain.images.labels import Labels
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
+from common.formats import Format
 
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
@@ -76,7 +77,7 @@ class Original:
     Attributes:
         width, height: The upright picture's size in pixels. A PDF has the size of its first page.
         frames: The number of frames, or 0 if it is unknown. A PDF and a video have 1, because only one is shown.
-        pages: A PDF's number of pages.
+        pages: The number of pages of a PDF or a TIFF. A TIFF has None until they are counted.
         duration: A video's length in seconds.
         traceparent: The trace of the upload's request (W3C Trace Context).
         copy: Set if a source has fetched the file.
@@ -101,6 +102,11 @@ class Original:
     def known_frames(self) -> int | None:
         """The number of frames, or None if they weren't counted, as for every video."""
         return self.frames if self.frames and not self.content_type.startswith("video/") else None
+
+    @property
+    def has_uncounted_pages(self) -> bool:
+        """Whether it is a TIFF that was stored without its number of pages."""
+        return self.pages is None and self.content_type == Format.TIFF
 
     @property
     def is_copy(self) -> bool:

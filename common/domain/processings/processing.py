@@ -49,7 +49,7 @@ class Processing:
     """The steps that change a picture's pixels, and what the output steps say about its file.
 
     Attributes:
-        page: The page of a PDF, counted from 1.
+        page: The page of a PDF or a TIFF, counted from 1.
         second: The time of a video's frame. Other files ignore it.
         background: The colour under transparent parts, as RRGGBB. Without it, they stay transparent, or become white
             in a format that can't keep them.
@@ -233,15 +233,25 @@ class Processing:
         return -(-frames // self.frame_stride)
 
     def check_page(self, input_format: Format, pages: int | None) -> None:
-        """Raises InvalidProcessing if the original lacks the page. `pages` is a PDF's number of pages, if known."""
+        """Raises InvalidProcessing if the original lacks the page. `pages` is the number that its image has."""
+        self.check_format_has_page(input_format)
         page = self.page or 1
-        if input_format is not Format.PDF and page > 1:
+        if page > 1 and pages is None and not input_format.traits.is_measured:
             raise InvalidProcessing(
-                f"only a PDF has pages, and this picture is {input_format.name}. Leave the step out.",
+                f"the pages of this {input_format.name} haven't been counted yet. Ask the operator to run "
+                "`image-processor read-embedded`, or to purge its path if it comes from a source's origin.",
                 step=f"page:{page}",
             )
         if pages and page > pages:
-            raise InvalidProcessing(f"the PDF's last page is {pages}.", step=f"page:{page}")
+            raise InvalidProcessing(f"the {input_format.name}'s last page is {pages}.", step=f"page:{page}")
+
+    def check_format_has_page(self, input_format: Format) -> None:
+        """Raises InvalidProcessing if no file of that format has the page."""
+        if (self.page or 1) > 1 and not input_format.has_pages:
+            raise InvalidProcessing(
+                f"only a PDF or a TIFF has pages, and this picture is {input_format.name}. Leave the step out.",
+                step=f"page:{self.page}",
+            )
 
 
 def _crops_by_content(step: Step) -> bool:

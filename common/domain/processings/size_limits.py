@@ -21,7 +21,7 @@ def check_size(processing: Processing, input_format: Format, size: Size, frames:
 
     Raises InvalidProcessing, which names the step, if a step doesn't fit the picture or exceeds a limit.
     """
-    processing.check_page(input_format, pages=None)
+    processing.check_format_has_page(input_format)
     output = processing.output_format(input_format)
     if output.traits.is_cleaned:  # an SVG is passed on without being drawn
         if input_format is output:

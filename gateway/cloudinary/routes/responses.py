@@ -109,9 +109,9 @@ def _describe_eager_variant(settings: Settings, variant: EagerVariant) -> Json:
 
 
 def _pages_field(image: Upload) -> Json:
-    """Returns the field `pages`, in which Cloudinary counts a PDF's pages or an animation's frames."""
-    if image.pages:
-        return {"pages": image.pages}
+    """Returns the field `pages`, in which Cloudinary counts a document's pages or an animation's frames."""
+    if pages := Format(image.content_type).document_pages(image.pages):
+        return {"pages": pages}
     if image.frames > 1:
         return {"pages": image.frames}
     return {}

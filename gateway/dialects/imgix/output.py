@@ -14,6 +14,7 @@ from common.domain.sources.optimizations import Optimizations
 from common.domain.steps.output import MAX_PAGE, SECOND, to_second
 from common.errors import InvalidParameter
 from common.formats import OUTPUTS, Format
+from gateway.dialects import Original
 from gateway.dialects.imgix.names import is_off
 from gateway.dialects.imgix.processings import CustomSteps
 from gateway.dialects.imgix.query import Query
@@ -67,12 +68,12 @@ class Output:
 
     @property
     def page(self) -> int:
-        """The page that is shown if the original is a PDF."""
+        """The page that is shown if the original is a document."""
         return self.pdf_page or self.combined.page or 1
 
-    def for_original(self, kind: Format) -> Processing:
-        """Returns the output options for an original of this format. As at imgix, `page` counts only for a PDF."""
-        if self.pdf_page and kind is Format.PDF:
+    def for_original(self, original: Original) -> Processing:
+        """Returns the output options for an original. As at imgix, `page` counts only for a document."""
+        if self.pdf_page and original.may_be_document:
             return replace(self.combined, page=self.pdf_page)
         return self.combined
 

@@ -66,7 +66,7 @@ class Picture:
         # the size and focus that the picture has after that.
         inverse_orientation = opposite(self.orientation or 1)
         steps = self._steps_for(as_stored(replace(original, orientation=inverse_orientation)))
-        processing = replace(self.output.for_original(original.kind), steps=steps)
+        processing = replace(self.output.for_original(original), steps=steps)
         processing = turned_back(processing, inverse_orientation).with_faces_first()
         self._check_step_limit(processing)
 

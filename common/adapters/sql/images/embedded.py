@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Select, Update, bindparam, select, text, update
+from sqlalchemy import ColumnElement, Select, Update, bindparam, case, select, text, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
@@ -23,6 +23,7 @@ from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.states import OF_IMAGE
 from common.domain.images.embedded import Embedded
 from common.domain.images.image import Original
+from common.formats import Format
 from common.ports.store_slots import SlottedStore, changes, reads
 
 _C = IMAGES.c
@@ -30,6 +31,7 @@ _C = IMAGES.c
 _IS_REQUESTED = text("read_due_at IS NOT NULL AND NOT deleted")
 _EARLIEST_FIRST = select(_C.id).select_from(InIndexOrder(IMAGES)).where(_IS_REQUESTED).order_by(_C.read_due_at)
 _IS_UNREAD = _C.embedded.is_(None) & ~_C.deleted
+_HAS_UNCOUNTED_PAGES = _C.pages.is_(None) & (_C.content_type == Format.TIFF.value) & ~_C.deleted
 
 
 def earliest_reading() -> ColumnElement[datetime]:
@@ -44,6 +46,9 @@ class EmbeddedStore(SlottedStore):
         self._db = database
         recording = update(IMAGES).where(_C.id == OF_IMAGE, _IS_UNREAD).values(version=_C.version + 1, read_due_at=None)
         self._recording = database.prepared(recording.returning(_C.id))
+        counting = update(IMAGES).where(_C.id == OF_IMAGE, _C.pages.is_(None), ~_C.deleted)
+        counting = counting.values(version=_C.version + 1, read_due_at=case((_C.embedded.is_(None), _C.read_due_at)))
+        self._counting = database.prepared(counting.returning(_C.id))
         self._telling_jobs = database.prepared(telling_jobs(database))
         image_ids = bindparam("of_images", type_=_C.id.type, expanding=True)
         self._locking_free = database.prepared(locking_free(select(_C.id).where(_C.id.in_(image_ids))))
@@ -62,9 +67,17 @@ class EmbeddedStore(SlottedStore):
         return changed_ids
 
     @changes
+    async def record_pages(self, image_id: UUID, pages: int) -> None:
+        """Stores the number of pages of an image that lacks it. That ends its request, unless it lacks its facts too.
+
+        It writes no event.
+        """
+        await self._db.run(partial(self._record_pages, image_id, pages))
+
+    @changes
     async def request_readings(self, image_ids: Collection[UUID]) -> None:
-        """Asks the workers to read those of the files that are neither read nor requested."""
-        requesting = update(IMAGES).where(_IS_UNREAD, _C.read_due_at.is_(None))
+        """Asks the workers to read those of the files that lack their facts or pages, and aren't requested."""
+        requesting = update(IMAGES).where(_IS_UNREAD | _HAS_UNCOUNTED_PAGES, _C.read_due_at.is_(None))
         requesting = requesting.values(read_due_at=self._db.current_time()).returning(_C.id)
         free = self._among_free(requesting, select(_C.id).where(_C.id.in_(image_ids)))
         changed_ids = set((await self._db.execute(free)).scalars())
@@ -98,6 +111,11 @@ class EmbeddedStore(SlottedStore):
         for row in (yield self._locking_free, {"of_images": list(found)}):
             changed_ids += yield from self._record(row["id"], found[row["id"]])
         return changed_ids
+
+    def _record_pages(self, image_id: UUID, pages: int) -> Steps[None]:
+        image = {"of_image": image_id}
+        if (yield self._counting, image | {"pages": pages}):
+            yield self._telling_jobs, image
 
     def _record(self, image_id: UUID, embedded: Embedded) -> Steps[list[UUID]]:
         image = {"of_image": image_id}

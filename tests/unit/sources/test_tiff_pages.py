@@ -1,0 +1,68 @@
+"""A TIFF's pages, on fakes: in the API, and in the URLs of sources."""
+
+from contextlib import asynccontextmanager
+
+import pytest
+
+from common.domain.images.rendition import Measured
+from common.domain.processings.processing import parse
+from common.errors import InvalidProcessing
+from common.formats import Format, Limits
+from common.formats.check_upload import read_header
+from tests.support.api.gateway import slug
+from tests.support.by_path.pdf_sources import office
+from tests.support.by_path.sources import made, shown, signed
+from tests.support.files.tiff_documents import THREE_PAGES, page, tiff_of
+
+ONE_PAGE = tiff_of(page())
+FAX = "/s/shop/fax.tif"
+
+
+async def measure(source, _owner, _seconds, number=1):
+    width, height = read_header(source if isinstance(source, bytes) else source.read_bytes(), Limits(), number).size
+    return Measured(width=width, height=height, pages=3)
+
+
+@asynccontextmanager
+async def with_fax(**fields):
+    async with office(**fields) as world:
+        world.renderer.measure = measure
+        world.origin.files |= {"fax.tif": THREE_PAGES, "scan.tif": ONE_PAGE}
+        yield world
+
+
+async def test_only_a_tiff_of_several_pages_has_pages():
+    async with with_fax() as world:
+        assert (await world.upload(THREE_PAGES, processing="page:3")).json()["pages"] == 3
+        assert (await world.upload(ONE_PAGE)).json()["pages"] is None
+        assert "last page is 3" in (await world.upload(THREE_PAGES, processing="page:4")).json()["detail"]
+        assert "last page is 1" in (await world.upload(ONE_PAGE, processing="page:2")).json()["detail"]
+
+
+def test_a_tiff_whose_pages_are_not_counted_names_the_command():
+    with pytest.raises(InvalidProcessing, match="read-embedded"):
+        parse("page:2").check_page(Format.TIFF, None)
+
+
+async def test_a_url_gets_steps_for_the_size_of_its_page():
+    async with with_fax(pdf=True) as world:
+        assert await shown(world, f"{FAX}?page=2&w=30&h=30&fm=png") == made(THREE_PAGES, "page:2|resize:30|format:png")
+        assert slug(await world.http.get(f"{FAX}?page=4")) == (422, "invalid-processing")
+        assert await shown(world, "/s/shop/scan.tif?page=2&w=20&fm=png") == made(ONE_PAGE, "resize:20|format:png")
+
+
+@pytest.mark.parametrize("query", ["page=2", "steps=page:2"])
+async def test_further_pages_need_the_sources_pdf(query):
+    async with with_fax() as world:
+        await shown(world, f"{FAX}?page=1&w=20")
+
+        assert "`pdf: true`" in (await world.http.get(signed(f"{FAX}?{query}"))).json()["detail"]
+        assert not world.measured
+
+
+async def test_what_the_first_rendition_hides_binds_every_page():
+    async with with_fax(pdf=True) as world:
+        await world.uploaded(content=THREE_PAGES, key="shop/own.tif", processing="redact:10x10+5+5")
+
+        expected = made(THREE_PAGES, "page:2|redact:10x10+5+5|format:png")
+        assert await shown(world, "/s/shop/own.tif?page=2&fm=png") == expected
