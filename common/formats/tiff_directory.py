@@ -13,6 +13,7 @@ from common.formats.header import FileBytes
 
 # The kinds of numbers: bytes, short and long ones, and offsets of directories.
 _LAYOUTS = {1: "B", 3: "H", 4: "I", 13: "I"}
+_RATIONAL = 5
 # Values of up to four bytes are in the entry itself.
 _INLINE_BYTES = 4
 _ENTRY_BYTES = 12
@@ -67,6 +68,13 @@ class Directory:
         if default is None:
             raise self._data.damaged(f"its field {tag} is missing")
         return default
+
+    def ratio(self, tag: int) -> float:
+        """Returns a field's fraction or whole number, or 0 if it is missing or divided by zero."""
+        if tag not in self._fields or self._fields[tag][0] != _RATIONAL:
+            return self.number(tag, 0)
+        numerator, denominator = self._data.unpack(f"{self.order}II", self._values_at(tag, 8))
+        return numerator / denominator if denominator else 0
 
     def content(self, tag: int, max_count: int) -> bytes:
         """Returns the first `max_count` bytes of a field.

@@ -14,6 +14,7 @@ from fractions import Fraction
 from common.domain.processings.processing import Processing
 from common.domain.steps import (
     Crop,
+    Dpi,
     Fit,
     Flip,
     Grayscale,
@@ -91,8 +92,8 @@ def _canonical_steps(processing: Processing, size: Size) -> tuple[Step, ...]:
     """Drops the steps that do nothing, simplifies the others, and merges neighbours. `size` is the original's."""
     steps: list[Step] = []
     for index, (step, after) in enumerate(processing.sizes(size)):
-        if isinstance(step, Trim):
-            # Only the worker learns the size that a trim leaves, so the remaining steps stay as they are.
+        if isinstance(step, Trim | Dpi):
+            # Only the worker learns the size that these leave, so the remaining steps stay as they are.
             return (*steps, *processing.steps[index:])
         if not _does_nothing(step, size, after):
             _append_or_merge(steps, _canonical_step(step, size, after))

@@ -42,6 +42,7 @@ _DISPLAY_ORDER = (
     "resize",
     "crop",
     "trim",
+    "dpi",
     "rotate",
     "flip",
     "mirror",

@@ -34,14 +34,15 @@ def main() -> None:
         render_file(Path("samples/sample.jpg"), sample, "resize:150|format:png", limits)
         render_file(sample, framed, "pad:170x120|background:336699", limits)
         draw_mark(mark)
+        scan = Path(folder, "scan.png")
+        render_file(sample, scan, "dpi:150", limits)
+        originals = {"trim": framed, "dpi:100": scan}
         for text, name in PICTURE.findall(PAGE.read_text()):
             target = PAGE.parent / name
             target.parent.mkdir(exist_ok=True)
             steps = text.replace("ID", str(UUID(int=0))).split()
             requested = parse("|".join(dict.fromkeys([*steps, f"format:{target.suffix[1:]}"])))
-            render_file(
-                framed if text == "trim" else sample, target, requested.canonical, limits, [mark] * len(requested.marks)
-            )
+            render_file(originals.get(text, sample), target, requested.canonical, limits, [mark] * len(requested.marks))
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from common.domain.processings.processing import Processing
 from common.domain.processings.quality import fitted, max_retries
+from common.domain.processings.resolution import Resolution
 from common.formats import Format, Size
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import EncoderOptions, encode
@@ -20,7 +21,7 @@ from worker.imaging.metadata.write_credit import avif_metadata, with_credit
 class Output:
     """All that a result's file needs besides its frames and its format.
 
-    `count` is the number of frames. `loops` and `is_quick`: as in `EncoderOptions`.
+    `count` is the number of frames. `loops`, `is_quick` and `resolution`: as in `EncoderOptions`.
     """
 
     steps: Processing
@@ -29,6 +30,7 @@ class Output:
     loops: int
     is_quick: bool
     credit: Credit
+    resolution: Resolution | None = None
 
     def write(self, kind: Format, frames: Iterator[Frame], anew: Callable[[], Iterator[Frame]]) -> bytes:
         """Returns the file.
@@ -60,6 +62,8 @@ class Output:
             is_quick=self.is_quick,
             is_lossless=self.steps.lossless,
             is_p3=self.steps.keeps_gamut,
+            is_gray=self.steps.makes_gray,
+            resolution=self.resolution,
             passes=passes,
             avif_metadata=avif_metadata(self.credit),
         )

@@ -20,6 +20,7 @@ from common.domain.processings import processing
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import Processing
 from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
+from common.domain.processings.resolution import Resolution, result_resolution
 from common.domain.processings.size_limits import check_size
 from common.domain.sources.optimizations import Optimizations
 from common.errors import PictureRefused, readable_size
@@ -37,6 +38,7 @@ from worker.imaging.metadata.credit import Credit
 from worker.imaging.metadata.reading import Metadata
 from worker.imaging.output import Output
 from worker.imaging.placeholder import placeholder_of
+from worker.imaging.resolution import resolve_dpi
 from worker.imaging.shared_decode import decode_or_share
 from worker.imaging.svg.cleaning import cleaned
 from worker.imaging.text.drawing import with_texts_kept
@@ -81,6 +83,7 @@ class _Plan:
     size: Size
     frame_count: int
     background: str | None
+    resolution: Resolution | None
     for_decoder: Processing
     for_frames: Processing
 
@@ -90,11 +93,13 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit.
     """
-    requested = processing.parse(processing_text)
+    as_written = processing.parse(processing_text)
+    requested = as_written
     source = _read_source(files, limits, is_quick=options.is_quick and requested.effort is not Effort.HIGH)
 
     with damage_is_refused():
         requested = resolve_gamut(requested, source.data, limits)
+        requested = resolve_dpi(requested, source.data, limits)
         header, frames = source.decode(requested)
         requested = with_marks(requested.applied_to(header.kind), header.upright_size, files.marks, limits)
 
@@ -103,7 +108,7 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
     if requested.output_format(header.kind).traits.is_cleaned:
         rendered = _write_cleaned_svg(source, frames, header.size)
     else:
-        plan = _plan_result(source, header, requested)
+        plan = _plan_result(source, header, requested, as_written)
         credit = metadata.credit() if options.keeps_credit else Credit()
         rendered = _write_pixels(source, header, frames, plan, options.optimizations, credit)
     return replace(rendered, embedded=metadata.embedded()) if options.reads_embedded else rendered
@@ -124,8 +129,11 @@ def _read_source(files: Files, limits: Limits, *, is_quick: bool) -> _Source:
     return _Source(files, data, limits, is_quick)
 
 
-def _plan_result(source: _Source, header: Header, requested: Processing) -> _Plan:
-    """Decides the result's format, size and crops. Raises PictureRefused if it would be too large."""
+def _plan_result(source: _Source, header: Header, requested: Processing, as_written: Processing) -> _Plan:
+    """Decides the result's format, size and crops. Raises PictureRefused if it would be too large.
+
+    `as_written` still has its `dpi`, which is a resize in `requested`.
+    """
     kind = requested.output_format(header.kind)
     frame_count = requested.output_frames(header.kind, header.frames)
     if frame_count > 1:
@@ -144,6 +152,7 @@ def _plan_result(source: _Source, header: Header, requested: Processing) -> _Pla
         size=size,
         frame_count=frame_count,
         background=with_crops.background,
+        resolution=result_resolution(as_written, with_crops, header.upright_size),
         for_decoder=requested,
         for_frames=with_colours_in_p3(with_crops) if with_crops.keeps_gamut else with_crops,
     )
@@ -168,8 +177,10 @@ def _write_pixels(
     background = colour_below(kind, plan.background)
     color, thumbhash = placeholder_of(first[0].image, background, is_p3=plan.for_frames.keeps_gamut)
 
-    output = Output(plan.for_frames, plan.size, plan.frame_count, header.loops, source.is_quick, credit)
-    may_try_other_files = bool(optimizations) and plan.frame_count == 1
+    output = Output(
+        plan.for_frames, plan.size, plan.frame_count, header.loops, source.is_quick, credit, plan.resolution
+    )
+    may_try_other_files = bool(optimizations) and plan.frame_count == 1 and plan.resolution is None
     still = Still(first[0].image, output, source.data, header) if may_try_other_files else None
 
     def process_again() -> Iterator[Frame]:

@@ -344,7 +344,7 @@ class RenderPool:
     async def _start_server(self) -> ForkServer:
         settings = self._settings
         installed = fonts_and_packages(settings.fonts_dir)
-        self._installed = installed + [abilities.of_plugin(name) for name in plugin_names()]
+        self._installed = [*installed, *abilities.NEW_STEPS, *map(abilities.of_plugin, plugin_names())]
         self.has_face_models = are_installed(settings.models_dir)
         models_dir = settings.models_dir if self.has_face_models else None
         return await ForkServer.start(self._render.partition(":")[0], settings.fonts_dir, models_dir)

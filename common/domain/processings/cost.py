@@ -27,8 +27,9 @@ from common.domain.processings.reduced_decoding import (
     reduced_size,
 )
 from common.domain.processings.reduced_steps import on_reduced
+from common.domain.processings.resolution import at_known_resolution
 from common.domain.processings.vector_framing import split_at_drawing
-from common.domain.steps import Cost, Pad, Resize, Step, Trim, Watermark
+from common.domain.steps import Cost, Crop, Pad, Resize, Step, Trim, Watermark
 from common.domain.steps.arguments import MAX_SIDE
 from common.domain.steps.redact import redacts_faces, search_tiles
 from common.domain.steps.tracing import Move, moves_of
@@ -147,6 +148,7 @@ def _milliseconds_by_step(processing: Processing, input_format: Format, size: Si
     if output.traits.is_cleaned:  # an SVG is passed on without being drawn
         return {f"format:{output.label}": 0}
     processing = _without_steps_for_other_page(processing.applied_to(input_format).with_faces_first(), size)
+    processing = at_known_resolution(processing, input_format, size)
     if input_format.is_drawn:
         framing, processing = split_at_drawing(processing, size)
         size = framing.size_after(size)  # a vector is drawn at this size
@@ -244,7 +246,8 @@ def _output_milliseconds(processing: Processing, output: Format, size: Size, fra
 
 def result_bytes(processing: Processing, input_format: Format, size: Size, frames: int) -> int:
     """Returns about how large the result's file may become. `size` and `frames` are the upload's."""
-    width, height = _largest_result_size(_without_steps_for_other_page(processing.applied_to(input_format), size), size)
+    fitting = _without_steps_for_other_page(processing.applied_to(input_format), size)
+    width, height = _largest_result_size(at_known_resolution(fitting, input_format, size), size)
     output = processing.output_format(input_format)
     if output.traits.is_cleaned:
         return min(int(width * height * output.traits.bytes_per_pixel), _MAX_CLEANED_BYTES)
@@ -334,7 +337,7 @@ def _largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, S
             is_trimmed = True
         if is_trimmed and isinstance(step, Resize):
             size = _largest_size_after_trim(step, size)
-        elif isinstance(step, Pad):
+        elif isinstance(step, Pad | Crop):
             size = planned_size
         else:
             size = step.size_after(size)

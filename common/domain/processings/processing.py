@@ -17,8 +17,8 @@ from uuid import UUID
 
 from common.domain.jobs import abilities
 from common.domain.processings.encoder_effort import Effort
-from common.domain.processings.step_sizes import sizes_after_steps
-from common.domain.steps import STEPS, Grayscale, Hidden, Resize, Step, Trim, Watermark
+from common.domain.processings.step_sizes import check_dpi_order, sizes_after_steps
+from common.domain.steps import STEPS, Dpi, Grayscale, Hidden, Resize, Step, Trim, Watermark
 from common.domain.steps.arguments import decode_quoted_texts, encode_quoted_texts, printable, words_of
 from common.domain.steps.output import LOSSLESS, OUTPUT, read_frame_stride
 from common.domain.steps.plugin import AbsentStep, PluginStep
@@ -124,6 +124,15 @@ class Processing:
         """Whether a step is `fill:focus`. No worker gets such a processing: see focus.py."""
         return any(map(follows_focus, self.steps))
 
+    @cached_property
+    def dpi_index(self) -> int | None:
+        """The index of the step `dpi`, if there is one."""
+        return next((index for index, step in enumerate(self.steps) if isinstance(step, Dpi)), None)
+
+    @property
+    def makes_gray(self) -> bool:
+        return any(isinstance(step, Grayscale) for step in self.steps)
+
     @property
     def needs_colours(self) -> bool:
         """Whether the original must be decoded in colour.
@@ -196,6 +205,9 @@ class Processing:
         """Returns the processing with `fill:auto` in place of each `fill:face` and `fill:faces`."""
         steps = [step.without_faces() if isinstance(step, Resize) else step for step in self.steps]
         return replace(self, steps=tuple(steps))
+
+    def without_dpi(self) -> Processing:
+        return replace(self, steps=tuple(step for step in self.steps if not isinstance(step, Dpi)))
 
     def applied_to(self, input_format: Format) -> Processing:
         """Returns the processing as it applies to an original of that format.
@@ -327,6 +339,7 @@ def parse(text: str, *, keeps_unknown: bool = False) -> Processing:
         raise InvalidProcessing(f"a processing may have {MAX_MARKS} different marks.", step="watermark")
     _check_canonical_length(processing)
     check_focus_may_move(processing)
+    check_dpi_order(processing.steps)
     return processing.with_faces_first()
 
 

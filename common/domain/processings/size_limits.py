@@ -9,6 +9,7 @@ from dataclasses import replace
 from common.domain.processings.processing import Processing
 from common.domain.processings.reduced_decoding import large_jpeg_box, large_vector_box
 from common.domain.processings.reduced_steps import ReducedSteps, on_reduced
+from common.domain.processings.resolution import at_known_resolution
 from common.domain.processings.vector_framing import split_at_drawing
 from common.domain.steps import Crop, Resize
 from common.domain.steps.arguments import MAX_KEPT_SIDE, MAX_SIDE
@@ -80,7 +81,8 @@ def check_steps(
     Returns the size after the steps, and their translation if they work on a reduced picture.
     """
     if input_format.is_drawn:
-        return _check_vector_steps(processing.applied_to(input_format), size, limits)
+        resolved = at_known_resolution(processing, input_format, size)
+        return _check_vector_steps(resolved.applied_to(input_format), size, limits)
     if is_large_jpeg(input_format, size, limits):
         return _check_reduced_steps(processing, size, large_jpeg_box(size), limits)
     return check_step_sizes(processing, size, output_frames, limits), None
@@ -95,6 +97,7 @@ def check_full_size(processing: Processing, input_format: Format, size: Size, li
         return  # nothing is drawn, or only a worker learns the page's size
     if not (input_format.is_drawn or is_large_jpeg(input_format, size, limits)):
         return
+    processing = at_known_resolution(processing, input_format, size)
     (width, height), _ = check_steps(processing, input_format, size, 1, limits)
     if (width, height) != processing.applied_to(input_format).size_after(size):
         raise InvalidProcessing(

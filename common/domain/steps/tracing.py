@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from typing import NamedTuple
 
-from common.domain.steps import Corners, Crop, Fit, Flip, Margin, Mirror, Pad, Resize, Rotate, Step, Trim
+from common.domain.steps import Corners, Crop, Dpi, Fit, Flip, Margin, Mirror, Pad, Resize, Rotate, Step, Trim
 from common.domain.steps.arguments import CENTER, Point
 from common.formats import Size
 
@@ -27,8 +27,8 @@ class Move(NamedTuple):
 
     @property
     def is_known(self) -> bool:
-        """Whether sizes alone tell which part of the picture the step keeps. If not, only the worker learns that."""
-        if isinstance(self.step, Trim):
+        """Whether sizes alone tell where the step takes each part of the picture. If not, only the worker knows."""
+        if isinstance(self.step, Trim | Dpi):
             return False
         if isinstance(self.step, Resize) and self.step.crops_by_content:
             # The search for a subject decides nothing if the whole picture is kept. `fill:face` may always zoom in.

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from common.domain.processings.focus import at_focus
 from common.domain.processings.processing import MAX_STEPS, Processing
-from common.domain.steps import Hidden, Recolor, Step, Trim
+from common.domain.steps import Dpi, Hidden, Recolor, Step, Trim
 from common.domain.visibility.hiding import hidden_by
 from common.errors import InvalidParameter
 from common.formats import Format
@@ -185,7 +185,8 @@ def _check_trim_conflicts(preset: Processing, layout: Layout) -> None:
     """Refuses parameters that need the picture's size after a trim, because only the worker learns that size."""
     if layout.edges.trim and not layout.works_after_trim:
         raise InvalidParameter("trim", "can't go with a size that depends on what it leaves; give w and h in pixels")
-    if layout.needs_size and any(isinstance(step, Trim) for step in preset.steps):
+    if layout.needs_size and any(isinstance(step, Trim | Dpi) for step in preset.steps):
         raise InvalidParameter(
-            "preset", "trims the picture, so it can't go with parameters that need its size; leave those out"
+            "preset",
+            "trims the picture or has a dpi, so it can't go with parameters that need its size; leave those out",
         )

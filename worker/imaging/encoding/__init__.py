@@ -22,7 +22,7 @@ from worker.imaging.encoding.jpeg import write_jpeg
 from worker.imaging.encoding.jxl import write_jxl
 from worker.imaging.encoding.options import EncoderOptions
 from worker.imaging.encoding.png import write_apng, write_png
-from worker.imaging.encoding.preparation import flattened, with_colours_spread, without_invisible_colours
+from worker.imaging.encoding.preparation import as_gray, flattened, with_colours_spread, without_invisible_colours
 from worker.imaging.encoding.tiff import write_tiff
 from worker.imaging.encoding.webp import write_webp
 
@@ -37,6 +37,9 @@ def encode(frames: Iterator[Frame], kind: Format, options: EncoderOptions) -> by
     output = io.BytesIO()
     # Unlike a loop in a generator, `map` keeps no frame in memory after it has passed it on.
     prepared = map(_prepare_transparency, islice(frames, options.frame_count), repeat(kind), repeat(options))
+
+    if options.is_gray and kind in (Format.PNG, Format.TIFF) and options.frame_count == 1:
+        prepared = map(_as_gray, prepared)
 
     with lack_of_memory_is_told():
         _write(output, prepared, kind, options)
@@ -62,6 +65,10 @@ def _prepare_transparency(frame: Frame, kind: Format, options: EncoderOptions) -
     return replace(frame, image=image)
 
 
+def _as_gray(frame: Frame) -> Frame:
+    return replace(frame, image=as_gray(frame.image))
+
+
 def _needs_colours_spread(kind: Format, options: EncoderOptions) -> bool:
     """Returns whether the encoder would blur the colour of transparent pixels into their visible neighbours."""
     if options.is_lossless:
@@ -78,7 +85,7 @@ def _write(output: io.BytesIO, frames: Iterator[Frame], kind: Format, options: E
         case Format.GIF:
             write_gif(output, frames, options.frame_count, options.loops, options.effort)
         case Format.PNG if is_animated:
-            write_apng(output, frames, options.frame_count, options.loops, options.effort)
+            write_apng(output, frames, options.frame_count, options.loops, options.effort, options.resolution)
         case Format.WEBP if is_animated:
             quality = options.quality_unless_lossless
             write_animated_webp(output, frames, options.frame_count, options.loops, quality, options.effort)
@@ -98,12 +105,12 @@ def _write_first_frame(output: io.BytesIO, frames: Iterator[Frame], kind: Format
         case Format.AVIF:
             write_avif(output, next(frames).image, options)
         case Format.PNG:
-            write_png(output, next(frames).image, options.effort)
+            write_png(output, next(frames).image, options.effort, options.resolution, may_index=not options.is_gray)
         case Format.JXL:
             write_jxl(output, next(frames).image, options.quality_unless_lossless, options.effort, is_p3=options.is_p3)
         case Format.TIFF:
-            write_tiff(output, next(frames).image)
+            write_tiff(output, next(frames).image, **options.pillows_resolution)
         case Format.ICO:
             write_ico(output, next(frames).image)
         case _:
-            next(frames).image.save(output, kind.name)
+            next(frames).image.save(output, kind.name, **options.pillows_resolution)

@@ -56,7 +56,7 @@ _RED = _Quantization(mean_step=7, lowest_step=12, growth=2.5)
 
 def write_jpeg(output: io.BytesIO, image: Image.Image, options: EncoderOptions) -> None:
     """Writes a JPEG. The effort changes the file's size, but not its pixels."""
-    settings = _quality_settings(image, options.quality)
+    settings = _quality_settings(image, options.quality) | options.pillows_resolution
     tries_progressive = level_of(Format.JPEG, options.effort, image.size).setting
 
     if tries_progressive:

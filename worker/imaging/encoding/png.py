@@ -16,6 +16,7 @@ import deflate
 from PIL import Image
 
 from common.domain.processings.encoder_effort import Effort
+from common.domain.processings.resolution import Resolution
 from common.formats import Size, png
 from common.formats.header import Box
 from common.formats.png import SIGNATURE, chunk_of
@@ -42,14 +43,33 @@ _SPARSE = 0.25
 _KEEP = _REPLACE = 0
 _OVER = 1
 _MAX_FIELD = 65_535
+_METRES_PER_INCH = 0.0254
+_PER_METRE = 1
+_MAX_NUMBER = 2**31 - 1
 
 
-def write_png(output: io.BytesIO, image: Image.Image, effort: Effort) -> None:
+def write_png(
+    output: io.BytesIO,
+    image: Image.Image,
+    effort: Effort,
+    resolution: Resolution | None = None,
+    *,
+    may_index: bool = True,
+) -> None:
+    """Writes a still PNG. With `may_index`, it has a palette if that saves enough bytes."""
     chunks = [_header(image.size, _COLOUR_TYPES[image.mode]), chunk_of(b"IDAT", _compressed(image, effort))]
     to_beat = sum(map(len, chunks)) - min(_WORTH_A_PALETTE[effort], 256 + image.width * image.height // 64)
-    if to_beat > 0 and (indexed := with_palette(image, effort)) and sum(map(len, indexed)) < to_beat:
+    if may_index and to_beat > 0 and (indexed := with_palette(image, effort)) and sum(map(len, indexed)) < to_beat:
         chunks = indexed
-    output.writelines((SIGNATURE, *chunks, chunk_of(b"IEND")))
+    header, *others = chunks
+    output.writelines((SIGNATURE, header, _resolution_chunk(resolution), *others, chunk_of(b"IEND")))
+
+
+def _resolution_chunk(resolution: Resolution | None) -> bytes:
+    if resolution is None:
+        return b""
+    across, down = (min(max(round(dots / _METRES_PER_INCH), 1), _MAX_NUMBER) for dots in resolution)
+    return chunk_of(b"pHYs", struct.pack(">IIB", across, down, _PER_METRE))
 
 
 def _header(size: Size, colour_type: int, bits: int = 8) -> bytes:
@@ -115,7 +135,14 @@ def _filtered_rows(image: Image.Image, box: Box) -> bytes:
     return zlib.decompress(stored)[image.width * len(image.mode) + 1 :]
 
 
-def write_apng(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, effort: Effort) -> None:
+def write_apng(
+    output: io.BytesIO,
+    frames: Iterator[Frame],
+    count: int,
+    loops: int,
+    effort: Effort,
+    resolution: Resolution | None = None,
+) -> None:
     before = next(frames)
     mode = ""
     for number, frame in enumerate(frames):
@@ -126,7 +153,7 @@ def write_apng(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: i
             # Holes need alpha. That only costs bytes in a film, where most pixels change from the start.
             is_film = changed.histogram()[255] >= _SPARSE * frame.image.width * frame.image.height
             mode = part.mode if is_film or has_alpha(part) else f"{part.mode}A"
-            output.write(SIGNATURE + _header(before.image.size, _COLOUR_TYPES[mode]))
+            output.write(SIGNATURE + _header(before.image.size, _COLOUR_TYPES[mode]) + _resolution_chunk(resolution))
             output.write(chunk_of(b"acTL", struct.pack(">II", count, loops)))
             output.write(_control(0, (0, 0, *before.image.size), before.duration_ms, _REPLACE))
             output.write(chunk_of(b"IDAT", _compressed(before.image.convert(mode), effort)))

@@ -20,6 +20,17 @@ def bare(image: Image.Image) -> Image.Image:
     return plain
 
 
+def as_gray(image: Image.Image) -> Image.Image:
+    """Returns the same pixels in mode L, or in LA if some are transparent. A coloured picture stays as it is."""
+    if image.mode == "L":
+        return image
+    levels = image.getchannel(0)
+    if image.mode.startswith("RGB") and not levels == image.getchannel("G") == image.getchannel("B"):
+        return image
+    is_opaque = not has_alpha(image) or image.getchannel("A").getextrema()[0] == 255
+    return levels if is_opaque else Image.merge("LA", (levels, image.getchannel("A")))
+
+
 def without_invisible_colours(image: Image.Image) -> Image.Image:
     """Returns the picture with black under full transparency."""
     if not has_alpha(image) or image.getchannel("A").getextrema()[0]:

@@ -14,12 +14,12 @@ _HEADER_BYTES = 8
 _BYTES_PER_SAMPLE = 3
 
 
-def write_tiff(output: io.BytesIO, image: Image.Image) -> None:
+def write_tiff(output: io.BytesIO, image: Image.Image, **settings: tuple[int, ...]) -> None:
     # In a gray TIFF, programs don't take the second channel for alpha.
     colours = image.convert("RGBA") if image.mode == "LA" else image
     # If its buffer can't grow, Pillow reports only an "encoder error".
     check_memory(_BYTES_PER_SAMPLE * len(colours.getbands()) * colours.width * colours.height)
-    colours.save(output, "TIFF", compression="tiff_lzw", tiffinfo={_PREDICTOR: _HORIZONTAL})
+    colours.save(output, "TIFF", compression="tiff_lzw", tiffinfo={_PREDICTOR: _HORIZONTAL}, **settings)
     # The tags begin at an even offset. libtiff skips the byte before them, which would show what was in memory.
     output.seek(0)
     tags = TiffImagePlugin.ImageFileDirectory_v2(output.read(_HEADER_BYTES))
