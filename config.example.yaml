@@ -156,6 +156,9 @@
 ## maximum pictures that are made from one upload
 # max_renditions: 100
 
+## maximum pages that page:all makes from one upload, over all of its names; they don't count towards MAX_RENDITIONS
+# max_pages: 1000
+
 ## names for processings, as in thumb=resize:200x200; clients write @name
 # presets: {}
 

@@ -14,6 +14,7 @@ from pydantic import BaseModel, ConfigDict, Field, computed_field
 from common.domain.images.focus_followers import focus_steps
 from common.domain.images.image import Image, Priority, Retention, Upload
 from common.domain.images.key_state import key_fields
+from common.domain.images.page_names import page_in
 from common.domain.images.rendition import Delay, FailureCode, ImageStatus, Rendition
 from common.domain.steps import Hidden
 from common.domain.visibility.bound_by_names import borrowed_placeholder
@@ -73,6 +74,7 @@ class RenditionResource(BaseModel):
 
     status: ImageStatus
     processing: str
+    page: int | None = Field(None, description="the page that it shows, counted from 1, if its steps choose one")
     focus_processing: str | None = Field(
         None, description="its steps with `fill:focus`, if it is remade whenever the image's focus changes"
     )
@@ -89,6 +91,7 @@ class RenditionResource(BaseModel):
     @classmethod
     def of(cls, upload: Upload, rendition: Rendition, name: str, addresses_of: AddressesOf) -> Self:
         resource = cls.model_validate(rendition, from_attributes=True)
+        resource.page = page_in(rendition.processing)
         resource.focus_processing = focus_steps(upload, name, rendition)
         resource.hides = in_order(rendition_hides(rendition))
         resource.remaking = rendition.is_remaking(name)
@@ -204,7 +207,7 @@ the first
             name: RenditionResource.of(image, each, name, addresses_of) for name, each in image.named().items()
         }
         values = {name: getattr(image, name) for name in _FROM_IMAGE} | key_fields(image.key_state)
-        values |= {"renditions": renditions, "rendition": next(iter(renditions)) if image.first else None}
+        values |= {"renditions": renditions, "rendition": next(iter(renditions), None) if image.first else None}
         values |= {"purge_at": retention.purge_at(image), "frames": image.known_frames}
         values["pages"] = Format(image.content_type).document_pages(image.pages)
         resource = cls.model_validate(values, from_attributes=True)

@@ -140,6 +140,7 @@ def rendition_policy(settings: Settings) -> RenditionPolicy:
         limits=settings.limits,
         render_seconds=settings.render_seconds,
         max_renditions=settings.max_renditions,
+        max_pages=settings.max_pages,
         max_stored_bytes=settings.max_stored_bytes,
         stale_after=timedelta(seconds=settings.stale_seconds),
         auto_jxl=settings.auto_jxl,

@@ -10,6 +10,7 @@ from functools import cached_property
 from pydantic import BaseModel, Field, ValidationInfo, field_validator
 
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING
+from common.domain.images.page_names import DEFAULT_MAX_PAGES
 from common.domain.processings.presets import resolve
 from common.domain.processings.processing import DEFAULT, Processing, parse
 from common.errors import InvalidProcessing
@@ -47,6 +48,13 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
         description="maximum bytes that an account may have stored, originals and results together; default: no limit",
     )
     max_renditions: int = Field(100, ge=1, le=1000, description="maximum pictures that are made from one upload")
+    max_pages: int = Field(
+        DEFAULT_MAX_PAGES,
+        ge=1,
+        le=10_000,
+        description="maximum pages that page:all makes from one upload, over all of its names; they don't count "
+        "towards MAX_RENDITIONS",
+    )
     presets: dict[str, str] = Field(
         {}, description="names for processings, as in thumb=resize:200x200; clients write @name"
     )
@@ -73,7 +81,7 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
             if not _PRESET_NAME.fullmatch(name):
                 raise ValueError(f"a preset's name may contain letters, digits, _ and -, unlike {name!r}")
             try:
-                parse(text)
+                parse(text, takes_all_pages=True)
             except InvalidProcessing as error:
                 raise ValueError(f"{name}: {error.detail}") from None
         return value
@@ -86,7 +94,7 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
         if text.lower() == NO_PROCESSING:
             return NO_PROCESSING
         try:
-            resolve(text, {name: parse(steps) for name, steps in presets.items()}, presets_only=False)
+            resolve(text, _parsed(presets), presets_only=False, takes_all_pages=True)
         except InvalidProcessing as error:
             if text in presets:
                 raise ValueError(f"for the preset, write @{text}") from None
@@ -113,7 +121,7 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     @cached_property
     def named_processings(self) -> dict[str, Processing]:
         """The parsed presets, by name."""
-        return {name: parse(text) for name, text in self.presets.items()}
+        return _parsed(self.presets)
 
     @cached_property
     def default_renditions(self) -> dict[str, Processing]:
@@ -123,4 +131,9 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
         """
         if self.default_processing == NO_PROCESSING:
             return {}
-        return {DEFAULT_NAME: resolve(self.default_processing, self.named_processings, presets_only=False)}
+        steps = resolve(self.default_processing, self.named_processings, presets_only=False, takes_all_pages=True)
+        return {DEFAULT_NAME: steps}
+
+
+def _parsed(presets: dict[str, str]) -> dict[str, Processing]:
+    return {name: parse(text, takes_all_pages=True) for name, text in presets.items()}

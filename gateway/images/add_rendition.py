@@ -11,12 +11,13 @@ from uuid import UUID
 from common.domain.ids import uuid7
 from common.domain.images.focus_followers import as_follower, steps_for
 from common.domain.images.image import Image, Original, Priority, Upload
+from common.domain.images.page_names import DEFAULT_MAX_PAGES
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.jobs.job import Job, JobState, new_job
 from common.domain.processings.cost import MarkSizes, check_cost, result_bytes
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
 from common.domain.processings.largest_still import largest_still
-from common.domain.processings.processing import Processing, parse
+from common.domain.processings.processing import Processing, check_one_picture, parse
 from common.domain.processings.shape import Shape
 from common.domain.processings.size_limits import check_size
 from common.domain.steps import Watermark
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
 class RenditionPolicy:
     """The operator's rules for renditions.
 
-    `max_renditions`: how many renditions an image may have.
+    `max_renditions`: how many renditions an image may have, besides its `max_pages` pages.
 
     `max_stored_bytes`: how much its owner may have stored, unless it has its own quota; None for no limit.
     `auto_jxl`: `format:auto` may choose JPEG XL. `keeps_credit`: variants keep their authors and copyright.
@@ -56,6 +57,7 @@ class RenditionPolicy:
     max_renditions: int
     max_stored_bytes: int | None
     stale_after: timedelta
+    max_pages: int = DEFAULT_MAX_PAGES
     has_face_models: Callable[[], bool] | None = None
     missing_formats: frozenset[Format] = frozenset()
     auto_jxl: bool = False
@@ -162,6 +164,7 @@ def further_rendition(
 
     Raises InvalidProcessing.
     """
+    check_one_picture(steps)
     check_models(steps, policy)
     steps = steps_for(upload, shrink_unless_exact(steps, upload, policy))
     now = datetime.now(UTC)
@@ -205,6 +208,7 @@ async def add_named_rendition(
         name=name,
         priority=priority,
         max_renditions=policy.max_renditions,
+        max_pages=policy.max_pages,
         focus_steps=follower_steps(upload, steps, policy),
         check=check,
     )

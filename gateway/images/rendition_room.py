@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from enum import Enum
 
 from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_freed
-from common.domain.images.image_edit import ImageEdit, check_room
+from common.domain.images.image_edit import ImageEdit, check_room_for_name
+from common.domain.images.page_names import page_processings
 from common.domain.images.rendition import AskedBy, Rendition
 from common.errors import TooManyRenditions
 
@@ -47,9 +48,11 @@ def pictures_to_free(edit: ImageEdit, request: RoomRequest) -> list[Rendition]:
     """Returns the renditions that have to go for the new one. Raises TooManyRenditions if too few can."""
     if edit.upload.is_trashed:
         return []
-    if request.name is not None and request.name not in edit.names:
-        check_room(len(edit.names), request.max_renditions)
-    excess = len(edit.renditions) + 1 - request.max_renditions
+    names = edit.names
+    if request.name is not None:
+        check_room_for_name(names, request.name, request.rendition.processing, request.max_renditions)
+        names = names | {request.name: request.rendition.processing}
+    excess = len(edit.renditions) + 1 - len(page_processings(names)) - request.max_renditions
     exists_already = edit.with_processing(request.rendition.processing) is not None
     if excess <= 0 or exists_already:
         return []

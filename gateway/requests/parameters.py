@@ -57,11 +57,11 @@ def bracketed_items(request: Request, name: str) -> list[str]:
 
 
 def resolved(text: str | None, settings: Settings) -> Processing:
-    """Returns the processing, or the preset for `@name`.
+    """Returns the processing of a named rendition, or the preset for `@name`. It may have `page:all`.
 
     Raises InvalidProcessing.
     """
-    return resolve(text, settings.named_processings, presets_only=settings.presets_only)
+    return resolve(text, settings.named_processings, presets_only=settings.presets_only, takes_all_pages=True)
 
 
 def linked(text: str | None, settings: Settings) -> str:
@@ -71,4 +71,4 @@ def linked(text: str | None, settings: Settings) -> str:
     """
     if text and len(text) <= processing.MAX_WITH_TEXTS and asks_for_auto(text) and not settings.presets_only:
         return canonical_link_steps(text)
-    return resolved(text, settings).canonical
+    return resolve(text, settings.named_processings, presets_only=settings.presets_only).canonical

@@ -25,6 +25,7 @@ from common.domain.images.label_checks import (
     parsed_metadata,
 )
 from common.domain.images.labels import Labels
+from common.domain.images.page_names import is_page
 from common.domain.images.upload_options import UploadOptions, check_name, checked_priority
 from common.domain.processings.presets import names_preset
 from common.domain.processings.processing import MAX_TEXT, Processing
@@ -232,6 +233,7 @@ def checked_renditions(asked: Sequence[tuple[str, str]], settings: Settings) -> 
         names[name] = resolved(text, settings)
 
     limit = settings.max_renditions
-    if len(names) > limit:
-        raise TooManyRenditions(f"An image may have {limit} renditions, and this asks for {len(names)}. Ask for fewer.")
+    count = sum(not (steps.all_pages or is_page(name, steps.canonical)) for name, steps in names.items())
+    if count > limit:
+        raise TooManyRenditions(f"An image may have {limit} renditions, and this asks for {count}. Ask for fewer.")
     return names

@@ -16,7 +16,8 @@ from common.domain.accounts.payer import ANY_TICKET_HOLDER, Party, Payer
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import Ticket, hash_of
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.images.image import Image
+from common.domain.images.image import DEFAULT_NAME, Image
+from common.domain.images.page_names import expand_pages
 from common.domain.images.rendition import AskedBy
 from common.domain.images.upload_options import stored_options
 from common.errors import ImageNotFound, InvalidTicket, QuotaExceeded, RateLimited, Unavailable
@@ -118,8 +119,10 @@ def as_sent(ticket: Ticket, image: Image) -> Image:
     """Returns the image without what its owner has added or renamed since the upload."""
     renditions = tuple(each for each in image.renditions if each.asked_by is AskedBy.UPLOAD)
     options = stored_options(ticket)
+    asked = expand_pages(options.renditions, image.pages, max_pages=None)
     # The default's steps depend on the picture, and its name is implied.
-    names = {} if options.is_default else {name: steps.canonical for name, steps in options.renditions.items()}
+    is_implied = options.is_default and list(asked) == [DEFAULT_NAME]
+    names = {} if is_implied else {name: steps.canonical for name, steps in asked.items()}
     return replace(
         image,
         filename=ticket.sent_names.get(image.id, image.filename),

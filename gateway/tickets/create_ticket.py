@@ -2,6 +2,7 @@
 
 import math
 import time
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
@@ -49,6 +50,7 @@ async def create_ticket(
 
     Raises InvalidProcessing if the account lacks a watermark, and TooManyTickets.
     """
+    options = _without_default_pages(options)
     secret = new_secret()
     ticket = Ticket(
         id=uuid7(),
@@ -62,6 +64,14 @@ async def create_ticket(
     )
     await _add(ports, limits, policy, ticket, options)
     return NewTicket(ticket, secret)
+
+
+def _without_default_pages(options: UploadOptions) -> UploadOptions:
+    """Leaves `page:all` out of the operator's default, because only the issuer may let a stranger cause that work."""
+    if not options.is_default:
+        return options
+    renditions = {name: replace(steps, all_pages=False) for name, steps in options.renditions.items()}
+    return replace(options, renditions=renditions)
 
 
 def check_announced_size(policy: UploadPolicy, size_bytes: int) -> None:

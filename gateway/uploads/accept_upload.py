@@ -13,6 +13,7 @@ from common.domain.images.embedded import NOTHING_EMBEDDED
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import DEFAULT_NAME, Image, Upload
 from common.domain.images.key_state import holding
+from common.domain.images.page_names import expand_pages
 from common.domain.images.rendition import Measured
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Lane
@@ -85,6 +86,7 @@ async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy,
         TooLarge: The picture is beyond the limits.
         InvalidParameter: The picture is smaller than its ticket allows.
         InvalidProcessing: A rendition is impossible or too costly.
+        TooManyRenditions: `page:all` would make too many pages.
         Unavailable: A service that the checks need is down or busy.
     """
     renditions = request.options.renditions.values()
@@ -103,7 +105,8 @@ async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy,
 
     # On the event loop: most uploads are so quick to check that they need no thread.
     step_count = sum(len(processing.steps) for processing in renditions)
-    if step_count <= QUICK_PROCESSING_STEPS and isinstance(content, bytes):
+    is_quick = step_count <= QUICK_PROCESSING_STEPS and not any(processing.all_pages for processing in renditions)
+    if is_quick and isinstance(content, bytes):
         header = inspect_quickly(content, rules.limits)
         if header:
             return check_header(header)
@@ -171,6 +174,9 @@ def _checked_image(
     for processing in renditions.values():
         check_models(processing, rules)
 
+    renditions = expand_pages(renditions, pages, rules.max_pages)
+    asked_names = {name: name if name in options.renditions else name.rpartition("-")[0] for name in renditions}
+
     animation = Animation(header.kind, size, header.frames, rules.limits, rules.render_seconds, file.size_bytes)
     renditions = {
         name: _possible_animation(processing, animation, is_default=options.is_default)
@@ -196,7 +202,7 @@ def _checked_image(
         expected_sizes = checked_sizes(map(_without_enlarging, renditions.values()))
         followers = {name: _without_enlarging(parse(text)).canonical for name, text in followers.items()}
     for name, processing in renditions.items():
-        if name in options.sent_names:
+        if asked_names[name] in options.sent_names:
             check_areas(processing, header.kind, size)
 
     # An image whose only rendition is the default one stores no names: the default name is implied.

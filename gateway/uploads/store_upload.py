@@ -188,7 +188,7 @@ def _fingerprint(image: Image, options: UploadOptions) -> str:
     """
     # Gateways may differ in DEFAULT_PROCESSING, so a constant stands in if the client named no processing.
     parts = [image.sha256, image.filename, DEFAULT if options.is_default else image.processing, image.priority]
-    if image.names:
+    if image.names and not options.is_default:
         parts.append(json.dumps(image.names))
     if image.followers and not options.is_default:
         parts.append(json.dumps({"followers": image.followers}))

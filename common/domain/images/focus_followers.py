@@ -137,7 +137,7 @@ def _check_room(edit: ImageEdit, max_renditions: int) -> None:
     unlisted = [each for each in edit.renditions.values() if each.asked_by is AskedBy.LINK]
     kept_for_good = sum(Hidden.FACES in rendition_hides(each) for each in unlisted)
     # Links may have filled the image, which must not stop its crops. So each follower may have one more.
-    is_overfull = len(edit.renditions) > max_renditions + len(edit.upload.followers)
+    is_overfull = edit.rendition_count > max_renditions + len(edit.upload.followers)
     if is_overfull or 2 * kept_for_good >= max_renditions:
         raise TooManyRenditions(
             "This image keeps too many crops of earlier focuses for their links. "

@@ -14,6 +14,7 @@ from common.domain.ids import uuid7
 from common.domain.images.embedded import Embedded
 from common.domain.images.key_state import UNKEYED, Awaits, Holds, InTrash, KeyState, Trashed
 from common.domain.images.labels import Labels
+from common.domain.images.page_names import page_in, page_processings
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
 from common.formats import Format
@@ -293,7 +294,7 @@ class Image(Upload):
             updated_at=max(change_times, default=created_at),
             renditions=tuple(each for each in renditions if each.processing != NO_PROCESSING),
             status=status,
-            failure=_first_failure(upload_renditions) if status is ImageStatus.FAILED else None,
+            failure=first_failure(upload_renditions, upload.names) if status is ImageStatus.FAILED else None,
             completed_at=_completion_time(upload_renditions, created_at) if status is ImageStatus.COMPLETED else None,
             version=upload.own_version + sum(each.version for each in renditions),
             delay=_earliest_delay(renditions),
@@ -340,8 +341,19 @@ class Image(Upload):
         return max(len(self.renditions), len(self.names))
 
 
-def _first_failure(renditions: Sequence[Rendition]) -> Failure | None:
-    return next((each.failure for each in renditions if each.failure), None)
+def first_failure(renditions: Sequence[Rendition], names: Mapping[str, str]) -> Failure | None:
+    """Returns why the first failed rendition has failed. If that is a page, the failure names it."""
+    failures = [(each.processing, each.failure) for each in renditions if each.failure]
+    if not failures:
+        return None
+    processing, failure = failures[0]
+    pages = page_processings(names)
+    if processing not in pages:
+        return failure
+    page = page_in(processing)
+    other_pages = {page_in(each) for each, _ in failures if each in pages} - {page}
+    failed = f"Page {page} and {len(other_pages)} more have failed." if other_pages else f"Page {page} has failed."
+    return replace(failure, detail=f"{failed} {failure.detail}")
 
 
 def _completion_time(renditions: Sequence[Rendition], created_at: datetime) -> datetime | None:

@@ -10,7 +10,7 @@ doesn't show them. To *drop* a rendition is to unlist it, and to *free* it is to
 remake.py has the changes that need a render.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from uuid import UUID
@@ -18,6 +18,7 @@ from uuid import UUID
 from common.domain.events.event import EventType
 from common.domain.images.deletion import Deletion
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Image, Priority, Upload
+from common.domain.images.page_names import count_pages, is_page, page_processings
 from common.domain.images.rendition import AskedBy, Rendition, Result
 from common.domain.jobs.job import Check, Job, JobState, new_job
 from common.domain.visibility.bound_by_names import uncovered_by_names
@@ -90,6 +91,11 @@ class ImageEdit:
     def renditions(self) -> dict[UUID, Rendition]:
         """The renditions after the change, by their ids. A check isn't one."""
         return {job.id: job.rendition for job in self.jobs.values() if not isinstance(job.task, Check)}
+
+    @property
+    def rendition_count(self) -> int:
+        """The number of renditions that count towards the image's limit, which pages don't."""
+        return len(self.renditions) - len(page_processings(self.names))
 
     @property
     def has_content(self) -> bool:
@@ -254,13 +260,19 @@ def check_room(count: int, max_renditions: int) -> None:
         )
 
 
+def check_room_for_name(names: Mapping[str, str], name: str, processing: str, max_renditions: int) -> None:
+    """Raises TooManyRenditions if an image with these names can't have one more. Pages don't count."""
+    counts_already = name in names and not is_page(name, names[name])
+    if not (counts_already or is_page(name, processing)):
+        check_room(len(names) - count_pages(names), max_renditions)
+
+
 def give_name(edit: ImageEdit, name: str, rendition: Rendition, max_renditions: int) -> None:
     """Points the name at the rendition at once, as a PUT without a remake does. The name's former picture stays.
 
     Raises TooManyRenditions and RemakePending.
     """
-    if name not in edit.names:
-        check_room(len(edit.names), max_renditions)
+    check_room_for_name(edit.names, name, rendition.processing, max_renditions)
     steps_for_content = rendition.processing if edit.is_content(name) else None
     if steps_for_content:
         _check_cancels_no_covering(edit, name, steps_for_content)

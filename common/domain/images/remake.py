@@ -116,7 +116,7 @@ def _check_room_for_old_picture(edit: ImageEdit, rendition: Rendition, new_steps
     """Raises TooManyRenditions if the image can't hold both the new picture and an old one that has to stay."""
     if edit.with_processing(new_steps):
         return
-    count = len(edit.renditions)
+    count = edit.rendition_count
     # Hidden faces can't be made again with certainty, so such a picture is kept for the links that show it.
     old_picture_stays = len(edit.names_of(rendition)) > 1 or _hides_faces(rendition)
     if old_picture_stays:

@@ -13,13 +13,14 @@ from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import Ticket
 from common.domain.images.image import OriginCopy, Priority
 from common.domain.images.labels import LABEL_NAMES, Labels
+from common.domain.images.page_names import MAX_NAME_LENGTH
 from common.domain.images.window import Window
 from common.domain.processings.processing import Processing, parse
 from common.errors import Forbidden, InvalidParameter
 from common.formats import OPT_INS, Format
 
 # A rendition's name, such as `thumb` or `hero-2x`.
-NAME = r"[a-z][a-z0-9_-]{0,31}"
+NAME = rf"[a-z][a-z0-9_-]{{0,{MAX_NAME_LENGTH - 1}}}"
 _NAME_PATTERN = re.compile(NAME)
 
 
@@ -130,7 +131,7 @@ def options_as_text(options: UploadOptions, opt_ins: frozenset[str] = frozenset(
 def stored_options(ticket: Ticket) -> UploadOptions:
     """Reads the options that `options_as_text` has stored in a ticket."""
     terms = json.loads(ticket.terms)
-    renditions = {name: parse(text) for name, text in terms["renditions"].items()}
+    renditions = {name: parse(text, takes_all_pages=True) for name, text in terms["renditions"].items()}
     labels = {name: terms[name] for name in LABEL_NAMES if name in terms}
     labels["tags"] = tuple(labels.get("tags", ()))
     labels |= {name: datetime.fromisoformat(labels[name]) for name in Window._fields if name in labels}

@@ -2,22 +2,27 @@
 
 from collections.abc import Mapping
 
-from common.domain.processings.processing import Processing, parse
+from common.domain.processings.processing import Processing, check_one_picture, parse
 from common.domain.steps.arguments import printable
 from common.errors import InvalidProcessing
 
 
-def resolve(text: str | None, presets: Mapping[str, Processing], *, presets_only: bool) -> Processing:
+def resolve(
+    text: str | None, presets: Mapping[str, Processing], *, presets_only: bool, takes_all_pages: bool = False
+) -> Processing:
     """Returns the preset for a text such as `@name`, and parses any other text.
 
-    With `presets_only`, only presets are allowed. Raises InvalidProcessing.
+    With `presets_only`, only presets are allowed. `takes_all_pages` is as for `parse`. Raises InvalidProcessing.
     """
     text = (text or "").strip()
     if names_preset(text):
-        return _find_preset(text, presets)
+        preset = _find_preset(text, presets)
+        if not takes_all_pages:
+            check_one_picture(preset)
+        return preset
     if text and presets_only:
         raise InvalidProcessing(f"{printable(text, 100)}: only presets are allowed here: {_listed(presets)}.")
-    return parse(text)
+    return parse(text, takes_all_pages=takes_all_pages)
 
 
 def names_preset(text: str | None) -> bool:

@@ -20,7 +20,7 @@ from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.step_sizes import check_dpi_order, sizes_after_steps
 from common.domain.steps import STEPS, Dpi, Grayscale, Hidden, Resize, Step, Trim, Watermark
 from common.domain.steps.arguments import decode_quoted_texts, encode_quoted_texts, printable, words_of
-from common.domain.steps.output import LOSSLESS, OUTPUT, read_frame_stride
+from common.domain.steps.output import ALL_PAGES, LOSSLESS, OUTPUT, read_frame_stride
 from common.domain.steps.plugin import AbsentStep, PluginStep
 from common.domain.steps.redact import redacts_faces
 from common.errors import InvalidProcessing
@@ -50,6 +50,7 @@ class Processing:
 
     Attributes:
         page: The page of a PDF or a TIFF, counted from 1.
+        all_pages: Whether `page:all` asks for a rendition of each page. No row or worker gets it: see page_names.py.
         second: The time of a video's frame. Other files ignore it.
         background: The colour under transparent parts, as RRGGBB. Without it, they stay transparent, or become white
             in a format that can't keep them.
@@ -63,6 +64,7 @@ class Processing:
 
     steps: tuple[Step, ...] = ()
     page: int | None = None
+    all_pages: bool = False
     second: Decimal | None = None
     background: str | None = None
     format: Format | None = None
@@ -84,7 +86,9 @@ class Processing:
     def canonical(self) -> str:
         """The canonical text, in a fixed order: the page or second, then the steps, then the other output steps."""
         parts = []
-        if self.page:
+        if self.all_pages:
+            parts.append(f"page:{ALL_PAGES}")
+        elif self.page:
             parts.append(f"page:{self.page}")
         if self.second is not None:
             parts.append(f"second:{self.second.normalize():f}")
@@ -293,6 +297,16 @@ def check_focus_may_move(processing: Processing) -> None:
             )
 
 
+def check_one_picture(processing: Processing) -> None:
+    """Refuses `page:all` where a processing stands for one picture, as in a link, a preview or a URL by path."""
+    if processing.all_pages:
+        raise InvalidProcessing(
+            "makes several pictures, so it works only for a named rendition, in an upload or a PUT. "
+            "Here, choose one page, as in page:2.",
+            step=f"page:{ALL_PAGES}",
+        )
+
+
 def split(text: str) -> list[str]:
     """Splits a processing's text into its steps. Quoted texts are encoded first, because they may contain `|`.
 
@@ -312,11 +326,11 @@ def _takes_text(name: str) -> bool:
 
 # Most pictures have one of a few processings.
 @lru_cache(maxsize=256)
-def parse(text: str, *, keeps_unknown: bool = False) -> Processing:
+def parse(text: str, *, keeps_unknown: bool = False, takes_all_pages: bool = False) -> Processing:
     """Parses the text of a processing.
 
     With `keeps_unknown`, an unknown step becomes an AbsentStep. Such a processing can find a stored rendition, but
-    can't be drawn.
+    can't be drawn. `page:all` is refused without `takes_all_pages`, because the caller has to expand it.
 
     Raises InvalidProcessing, which names the wrong step.
     """
@@ -334,6 +348,8 @@ def parse(text: str, *, keeps_unknown: bool = False) -> Processing:
         except InvalidProcessing as error:
             raise _error_naming_step(error, part, index + 1) from None
 
+    if not takes_all_pages:
+        check_one_picture(processing)
     _check_svg_stands_alone(processing)
     if len(processing.marks) > MAX_MARKS:
         raise InvalidProcessing(f"a processing may have {MAX_MARKS} different marks.", step="watermark")
@@ -377,6 +393,8 @@ def _unknown_step_error(name: str) -> InvalidProcessing:
 def _with_output_step(processing: Processing, name: str, arguments: list[str]) -> Processing:
     if name == "quality" and arguments == [LOSSLESS]:
         return replace(processing, lossless=True)
+    if name == "page" and arguments == [ALL_PAGES]:
+        return replace(processing, all_pages=True)
     if name == "frame" and arguments[:1] == ["every"]:
         return replace(processing, frame_stride=read_frame_stride(arguments[1:]))
     field, read = OUTPUT[name]

@@ -16,6 +16,7 @@ from common.formats import OUTPUTS, Format
 # The largest argument of `max-bytes`.
 MAX_BYTES = 9_999_999_999
 MAX_PAGE = 999_999
+ALL_PAGES = "all"
 MAX_SECOND = 999_999
 LOSSLESS = "lossless"
 SECOND = re.compile(r"[0-9]{1,9}(\.[0-9]{0,20})?|\.[0-9]{1,20}")
@@ -71,7 +72,7 @@ def read_frame_stride(arguments: list[str]) -> int:
 
 def _page(arguments: list[str]) -> int:
     if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
-        raise InvalidProcessing("takes the number of a PDF's page, counted from 1, as in page:2.")
+        raise InvalidProcessing("takes the number of a PDF's page, counted from 1, as in page:2, or all.")
     return within(int(arguments[0]), "the page", 1, MAX_PAGE)
 
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from fractions import Fraction
 
 from common.domain.processings.presets import resolve
-from common.domain.processings.processing import MAX_STEPS, Processing
+from common.domain.processings.processing import MAX_STEPS, Processing, check_one_picture
 from common.domain.steps import Step, Trim
 from common.domain.steps.arguments import printable
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
@@ -95,10 +95,12 @@ class Chain:
 
     def _find_preset(self, name: str) -> Processing:
         try:
-            return resolve(f"@{name}", self._presets, presets_only=True)
+            preset = resolve(f"@{name}", self._presets, presets_only=True, takes_all_pages=True)
         except InvalidProcessing:
             advice = "there is no preset with this name; add it to PRESETS"
             raise InvalidParameter(f"t_{printable(name)}", advice) from None
+        check_one_picture(preset)
+        return preset
 
     def _read_redaction(self, parameters: Parameters) -> None:
         redaction = read_redaction(parameters, self._applied_dpr)

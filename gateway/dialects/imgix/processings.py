@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from common.domain.delivery.link import parse_link_steps
 from common.domain.processings.presets import resolve
-from common.domain.processings.processing import Processing
+from common.domain.processings.processing import Processing, check_one_picture
 from common.errors import InvalidParameter, InvalidProcessing
 
 
@@ -38,7 +38,9 @@ def find_preset(name: str, presets: Mapping[str, Processing]) -> Processing:
     if not name:
         return Processing()
     try:
-        return resolve(f"@{name.removeprefix('@')}", presets, presets_only=True)
+        preset = resolve(f"@{name.removeprefix('@')}", presets, presets_only=True, takes_all_pages=True)
     except InvalidProcessing:
         known = ", ".join(presets) or "none"
         raise InvalidParameter("preset", f"takes a preset's name; the presets are: {known}") from None
+    check_one_picture(preset)
+    return preset

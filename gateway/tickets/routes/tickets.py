@@ -53,7 +53,7 @@ _OF_RENDITION = ("status", "processing", "attempts", "error", "result")
 # The fields of each resource that a ticket's holder sees. All others are for the owner.
 _PUBLIC = {
     "ImageResult": (*_OF_FILE, "url"),
-    "RenditionResource": _OF_RENDITION,
+    "RenditionResource": (*_OF_RENDITION, "page"),
     "ImageResource": (
         *_OF_FILE,
         *_OF_RENDITION,

@@ -24,6 +24,7 @@ from common.adapters.sql.jobs.states import OF_IMAGE, retrying
 from common.adapters.sql.sources.refusals import is_image_refused
 from common.domain.images.image import Original, Upload
 from common.domain.images.image_edit import ImageEdit, check_room, give_name
+from common.domain.images.page_names import page_processings
 from common.domain.images.rendition import Rendition
 from common.domain.images.window import Window
 from common.domain.jobs.job import Job
@@ -84,8 +85,9 @@ class RenditionStore(SlottedStore):
         If the upload has a rendition with the same processing already, this returns that one. If it is asked for by
         name and `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone,
         or is trashed and `even_in_trash` is False.
-        Raises TooManyRenditions if the upload would have more than `max_renditions`, and QuotaExceeded as
-        `ImageStore.add` does, also for a retry. Raises RemakePending as `give_name` does.
+        Raises TooManyRenditions if the upload would have more than `max_renditions` besides its pages, and
+        QuotaExceeded as `ImageStore.add` does, also for a retry.
+        Raises RemakePending as `give_name` does.
         """
         async with self._limiter.slot(new.owner, max_stored_bytes), self._db.transaction() as connection:
             # Whoever adds a rendition to this image, or deletes it, waits here.
@@ -101,7 +103,8 @@ class RenditionStore(SlottedStore):
                 await connection.execute(LOCKING_RENDITIONS.with_only_columns(_C.id), image)
             row = await self._selecting_any.one(connection, image | {"of_processing": new.rendition.processing})
             if row is None:
-                await self._add_new(connection, new, upload, due_in, max_renditions, max_stored_bytes)
+                await self._check_room(connection, new, upload, name, max_renditions)
+                await self._add_new(connection, new, upload, due_in, max_stored_bytes)
                 job = new
             else:
                 job = to_job(row, image_row)
@@ -169,16 +172,16 @@ class RenditionStore(SlottedStore):
         )
         return LinkedRendition(to_rendition(row, row["filename"]), standing)
 
-    async def _add_new(
-        self,
-        connection: AsyncConnection,
-        new: Job,
-        upload: Upload,
-        due_in: timedelta,
-        max_renditions: int,
-        max_bytes: int | None,
+    async def _check_room(
+        self, connection: AsyncConnection, new: Job, upload: Upload, name: str | None, max_renditions: int
     ) -> None:
-        check_room((await connection.execute(_COUNTING, {"of_image": new.image_id})).scalar_one(), max_renditions)
+        names = upload.names if name is None else upload.names | {name: new.rendition.processing}
+        count = (await connection.execute(_COUNTING, {"of_image": new.image_id})).scalar_one()
+        check_room(count - len(page_processings(names)), max_renditions)
+
+    async def _add_new(
+        self, connection: AsyncConnection, new: Job, upload: Upload, due_in: timedelta, max_bytes: int | None
+    ) -> None:
         await check_quota(connection, new.owner, new.rendition.expected_bytes, max_bytes)
         [row] = new_rendition_rows(self._db, [new], upload.own_version, due_in)
         await self._adding.one(connection, row)
