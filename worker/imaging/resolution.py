@@ -19,6 +19,7 @@ from common.formats.jpeg import SCAN, find_marker
 from common.formats.metadata_blocks import BlockKind, blocks_in
 from common.formats.tiff import HEIGHT, WIDTH
 from common.formats.tiff_directory import Directory
+from common.formats.tiff_pages import find_page
 from worker.imaging.pdf.pages import measure_page
 
 # Cameras and editors write this when they don't know the resolution.
@@ -51,7 +52,7 @@ def resolve_dpi(requested: Processing, data: bytes, limits: Limits) -> Processin
     if kind:  # A video or a camera's raw file is no scan.
         return requested.without_dpi()
 
-    header = read_header(data, limits)
+    header = read_header(data, limits, page)
     if header.kind.is_drawn:
         return at_resolution(requested.applied_to(header.kind), VECTOR_RESOLUTION, header.size)
     resolution = _upright_resolution(FileBytes(header.kind, data, limits), header, page)
@@ -61,7 +62,7 @@ def resolve_dpi(requested: Processing, data: bytes, limits: Limits) -> Processin
 def _upright_resolution(file: FileBytes, header: Header, page: int) -> Resolution | None:
     """Returns the resolution of the decoded picture, or None if the file states no credible one."""
     is_tiff = header.kind is Format.TIFF
-    stated = _of_tiff_page(Directory(file), header.size) if is_tiff else _of_file(file)
+    stated = _of_tiff_page(find_page(file, page), header.size) if is_tiff else _of_file(file)
     exif = _first_exif(file)
     if exif and _has_exposure(exif):  # A camera may write any number, because it can't know how large its subject is.
         return None

@@ -57,6 +57,14 @@ def test_a_scan_is_resampled_and_records_its_resolution(made, kind):
     assert (result.size, recorded(result)) == ((400, 200), (200, 200))
 
 
+def test_each_page_of_a_tiff_has_its_own_resolution(made):
+    second = Image.new("L", (100, 60))
+    second.encoderinfo = {"dpi": (50, 50)}
+    data = page("TIFF", dpi=(100, 100), save_all=True, append_images=[second])
+
+    assert made(data, "page:2|dpi:200").size == (400, 240)
+
+
 def test_a_pdf_is_drawn_at_the_resolution(made):
     result = made(page("PDF", resolution=100), "dpi:200|grayscale|format:png")
 
