@@ -144,6 +144,7 @@ class Client:
     download = _blocking(Operations.download)
     save = _blocking(Operations.save)
     create_archive = _blocking(Operations.create_archive)
+    pages = _blocking(Operations.pages)
     add_rendition = _blocking(Operations.add_rendition)
     remake = _blocking(Operations.remake)
     delete_rendition = _blocking(Operations.delete_rendition)

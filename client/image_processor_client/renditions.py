@@ -7,9 +7,9 @@ import math
 import os
 from pathlib import Path
 
-from image_processor_client.arguments import image_path, request_fields
+from image_processor_client.arguments import ACCEPT_JSON, image_path, request_fields
 from image_processor_client.files import replacing
-from image_processor_client.resources import Rendition
+from image_processor_client.resources import Image, Page, Rendition
 from image_processor_client.service import Service
 from image_processor_client.waiting import poll_until_completed
 
@@ -42,15 +42,33 @@ class Renditions:
                 await self._service.request("GET", _content_path(image_id, rendition, original), download_to=file)
         return target
 
-    async def add_rendition(self, image_id: str, name: str, processing: str, max_seconds: float = 300) -> Rendition:
+    async def pages(self, image_id: str, name: str = "default") -> list[Page]:
+        """Returns the renditions that `page:all` has made under a name, in the order of their pages.
+
+        It doesn't wait, so a page may be unfinished or have failed. The list is empty if the name has no pages.
+        """
+        image: Image = await self._service.request_json("GET", image_path(image_id), headers=ACCEPT_JSON)
+        pages = {
+            rendition["page"]: Page(**rendition, name=page_name)
+            for page_name, rendition in image["renditions"].items()
+            if rendition["page"] and page_name == f"{name}-{rendition['page']}"
+        }
+        return [pages[number] for number in sorted(pages)]
+
+    async def add_rendition(
+        self, image_id: str, name: str, processing: str, max_seconds: float = 300, *, wait: bool = True
+    ) -> Rendition:
         """Makes one more picture from an image, and returns it when it is ready.
 
-        A rendition that already exists isn't made again.
+        A rendition that already exists isn't made again. With `wait=False`, this returns the rendition as it is at
+        once, and an event tells when it is finished.
 
         Also raises ProcessingFailed if it can't be made, and NotFinished after `max_seconds`.
         """
         path = image_path(image_id, "renditions", name)
-        await self._service.request("PUT", path, json={"processing": processing})
+        accepted: Rendition = await self._service.request_json("PUT", path, json={"processing": processing})
+        if not wait:
+            return accepted
         return await poll_until_completed(self._service, path, max_seconds)
 
     async def remake(

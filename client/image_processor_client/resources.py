@@ -49,6 +49,7 @@ class Rendition(TypedDict):
 
     status: Status
     processing: str
+    page: int | None
     focus_processing: str | None
     hides: list[Hidden]
     attempts: int
@@ -57,6 +58,12 @@ class Rendition(TypedDict):
     remaking: bool
     remake_error: Failure | None
     links: dict[str, str]
+
+
+class Page(Rendition):
+    """One of the renditions that `page:all` has made. `download` and `save` take its `name`."""
+
+    name: str
 
 
 class Placeholder(TypedDict):

@@ -176,6 +176,14 @@ export class Client {
     return (await this.request(`${pathOf(image)}/${part}`, { signal })).blob()
   }
 
+  async pages(image, name = "default") {
+    const { renditions } = await this.get(image)
+    return Object.entries(renditions)
+      .map(([pageName, rendition]) => ({ ...rendition, name: pageName }))
+      .filter((each) => each.page && each.name === `${name}-${each.page}`)
+      .sort((a, b) => a.page - b.page)
+  }
+
   async addRendition(image, name, processing, { waitSeconds, ...others } = {}) {
     refuseWindow(others)
     const headers = waitSeconds && { Prefer: `wait=${Math.ceil(waitSeconds)}` }

@@ -39,6 +39,8 @@ export type Hidden = "area" | "faces" | "detail"
 export interface Rendition {
   status: Status
   processing: string
+  /** The page that it shows, counted from 1, if its steps choose one. */
+  page: number | null
   /** What its steps hide, and those that a remake is about to give it. */
   hides: Hidden[]
   attempts: number
@@ -53,10 +55,16 @@ export interface Rendition {
   remake_error: Rendition["error"]
 }
 
+/** One of the renditions that `page:all` has made. `download` takes its `name`. */
+export interface Page extends Rendition {
+  name: string
+  page: number
+}
+
 type TicketRendition = Omit<Rendition, "focus_processing" | "hides" | "remaking" | "remake_error">
 
 /** What a visitor with a ticket sees. `processing`, `attempts` and `result` are those of the first rendition. */
-export interface TicketImage extends Content, TicketRendition {
+export interface TicketImage extends Content, Omit<TicketRendition, "page"> {
   id: string
   filename: string
   /** How many an animation has, and 1 for a still picture. Null if it isn't known. */
@@ -333,6 +341,8 @@ export class Client {
    */
   deleteImages(wanted: ({ tag: string; keyPrefix?: string } | { tag?: string; keyPrefix: string }) & { forever?: boolean; dryRun?: boolean }): Promise<number>
   download(image: Id, options?: { rendition?: string; original?: boolean; signal?: AbortSignal }): Promise<Blob>
+  /** The renditions that `page:all` has made under a name (`default`), in the order of their pages. It doesn't wait for them. */
+  pages(image: Id, name?: string): Promise<Page[]>
   /** Returns the rendition when it is final, or as it is after `waitSeconds` (0, at most 30). */
   addRendition(image: Id, name: string, processing: string, options?: { waitSeconds?: number }): Promise<Rendition>
   /**

@@ -72,6 +72,14 @@ test("the request id goes with every way of uploading", async (t) => {
   assert.deepEqual(ids, ["form", "direct", "direct", "import"])
 })
 
+test("a name's pages are listed by their numbers", async (t) => {
+  const pages = { "ocr-10": 10, "ocr-2": 2, "ocr-1": 1, "ocr-null": null, "ocr-4": 1, "thumb-1": 1 }
+  const renditions = Object.fromEntries(Object.entries(pages).map(([name, page]) => [name, { page }]))
+  const url = await serving(t, (_, response) => response.end(JSON.stringify({ renditions })))
+  const listed = await new Client(url, () => "token").pages("1", "ocr")
+  assert.deepEqual(listed, [1, 2, 10].map((page) => ({ name: `ocr-${page}`, page })))
+})
+
 test("a remake returns the new picture", async () => {
   const image = await service.wait(await service.upload(photo, small))
   const { result, remaking } = await service.remake(image, "default", "resize:20")

@@ -18,6 +18,7 @@ import { SourceUrls } from "image-processor-client"
 import { createLoader } from "image-processor-client/next"
 await links.srcset(image, [400], { ratio: 1, expiresAt: new Date(), private: true })
 const remaking: boolean | undefined = (await service.remake(image, "thumb")).remaking
+const pageName: string = (await service.pages(await service.upload(new Blob(), { requestId: "a" }), "ocr"))[0].name
 await service.link(image, "flip", { expiresIn: 60, private: true })
 await new SourceUrls("http://localhost/s/a").url("a.jpg", { w: 400, expiresAt: new Date() })
 const signed: string = await new SourceUrls("http://localhost/s/a", "key").url("a.jpg", { w: 400, fit: "max", \

@@ -646,3 +646,19 @@ async def test_deleting_a_rendition_is_forced_only_on_request(client, server):
     await client.delete_rendition(ID, "thumb", force=True)
 
     assert [each.url.query for each in server.requests if each.method == "DELETE"] == [b"", b"force=true"]
+
+
+async def test_a_rendition_is_added_without_waiting(client, server):
+    server.on("PUT", f"{IMAGE}/renditions/thumb", httpx.Response(202, json={"status": "queued"}))
+
+    assert await client.add_rendition(ID, "thumb", "flip", wait=False) == {"status": "queued"}
+    assert [each.method for each in server.requests] == ["PUT"]
+
+
+async def test_a_names_pages_are_listed_by_their_numbers(client, server):
+    pages = {"ocr-10": 10, "ocr-2": 2, "ocr-1": 1, "ocr-3": None, "ocr-4": 1, "ocr-1-1": 1, "thumb-1": 1}
+    renditions = {name: {"page": page} for name, page in pages.items()}
+    server.on("GET", IMAGE, httpx.Response(200, json={"renditions": renditions}))
+
+    assert await client.pages(ID, "ocr") == [{"name": f"ocr-{page}", "page": page} for page in (1, 2, 10)]
+    assert await client.pages(ID) == []
