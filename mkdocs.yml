@@ -54,6 +54,7 @@ nav:
           - Logins and API keys: guides/login.md
       - Applications:
           - Events: guides/events.md
+          - Documents and OCR: guides/documents.md
           - Test your application: guides/testing.md
           - Upload widgets: guides/widgets.md
           - Django: guides/django.md
