@@ -8,7 +8,7 @@ from common.domain.processings.hidden_detail import with_detail_hidden
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Hidden, Redact, Step
 from common.domain.steps.redact import redacts_faces
-from common.domain.visibility.hiding import Binding
+from common.domain.visibility.hiding import PARTS, Binding
 from common.domain.visibility.viewers import View
 from common.errors import InvalidLink, InvalidProcessing
 from gateway.dialects import Original
@@ -27,7 +27,7 @@ _UNFIT = f"A rendition of the image hides something with steps that can't be app
 def with_upload_detail_hidden(requested: Processing, view: View, original: Original) -> Processing:
     """Returns the processing, changed so that it shows no finer detail than the first rendition. Raises InvalidLink."""
     for binding in view.bindings:
-        if Hidden.DETAIL in binding.hides:
+        if binding.hides - PARTS:
             first = _processing_of(binding, original)
             filters = [step for step in first.steps if step.hides is Hidden.DETAIL]
             steps = with_detail_hidden(requested.applied_to(original.kind), first, filters, original.size)

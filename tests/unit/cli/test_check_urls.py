@@ -384,8 +384,9 @@ def test_damaged_lines_are_all_counted(check):
         at = chance.randrange(len(line))
         lines.append(line[:at] + chance.choice(pieces) + line[at + chance.randrange(9) :])
     report = command.UrlReport()
+    settings = Settings(_env_file=None, sources=SOURCES["SOURCES"])
 
-    report.read(read("\n".join(lines).encode()), Settings(_env_file=None, sources=SOURCES["SOURCES"]), None)
+    report.read(read("\n".join(lines).encode()), settings, build_url_parser(settings), None)
 
     assert report.urls_by_dialect.total() + report.failed_urls + report.lines_without_url == len(lines)
     assert report.served_by_dialect.total() > 0

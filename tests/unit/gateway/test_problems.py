@@ -33,6 +33,7 @@ CONTRACT = {
     (409, "hidden-file"),
     (409, "trashed-file"),
     (409, "key-taken"),
+    (409, "would-uncover"),
     (409, "rendition-of-upload"),
     (412, "precondition-failed"),
     (409, "idempotency-mismatch"),

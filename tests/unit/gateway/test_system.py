@@ -184,6 +184,7 @@ async def test_the_description_names_every_operation(world: World) -> None:
         "metadata",
         "key",
         "replace",
+        "uncover",
         "respect_trash",
         "public_from",
         "public_until",

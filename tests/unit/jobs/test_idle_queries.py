@@ -20,7 +20,7 @@ from worker.app import run_worker
 SECONDS = 120
 
 
-@pytest.mark.parametrize(("slow_jobs", "per_second"), [(0, 2.8), (1, 2.9), (10, 5.8)])
+@pytest.mark.parametrize(("slow_jobs", "per_second"), [(0, 2.8), (1, 2.9), (10, 5.9)])
 @in_virtual_time
 async def test_a_waiting_worker_makes_few_queries(tmp_path, slow_jobs, per_second, monkeypatch):
     monkeypatch.setattr("random.uniform", lambda low, high: (low + high) / 2)  # or the count would vary with the pauses

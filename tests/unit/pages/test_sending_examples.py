@@ -126,6 +126,9 @@ async def test_an_example_works_and_does_no_harm(world, example):
     unharmed = [other] if example.operation["operationId"] in ENDS_THE_IMAGE else [other, named]
     before = [await state_of(world, each) for each in unharmed]
     path = await typed_path(world, example.path, named)
+    if example.operation["operationId"] == "remove_rendition":
+        made = await world.http.put(path, json={"processing": "flip"}, headers=ALICE | {"Prefer": "wait=20"})
+        made.raise_for_status()
     request = {"params": query_of(example.operation, DOCUMENT["components"]["schemas"]), **body_of(example)}
 
     response = await world.http.request(example.method, path, headers=ALICE, **request)

@@ -7,6 +7,7 @@ import pytest
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
+from common.ports.store_slots import reads
 from gateway.sources.pace_lookups import MAX_TOGETHER
 from tests.support.by_path.origins import FakeOrigin
 from tests.support.by_path.sources import OLD, images, shop, signed, status
@@ -113,6 +114,7 @@ async def test_visitors_are_served_although_lookups_are_the_bottleneck(is_fetche
         query = getattr(store, name)
         database = asyncio.Lock()
 
+        @reads
         async def slowly(*arguments):
             async with database:
                 await asyncio.sleep(0.1)
