@@ -54,6 +54,7 @@ class KeyedUploadOptions(UploadOptions, total=False):
     replace: bool
     uncover: bool | None
     respect_trash: bool | None
+    original_size: str | None
 
 
 class TicketOptions(UploadOptions, total=False):
@@ -105,6 +106,7 @@ class Uploads:
         replace: bool = False,
         uncover: bool = False,
         respect_trash: bool = False,
+        original_size: str | None = None,
     ) -> Image:
         """Uploads a picture: a path, an open file or its bytes.
 
@@ -134,6 +136,7 @@ class Uploads:
                 `would-uncover`, or with `key-taken` for the same bytes.
             respect_trash: Refuses the upload with `trashed-file` if the same bytes were trashed, or were closed to
                 strangers at its key. Use it in a program that sends the same files again and again.
+            original_size: Keeps a TIFF whose pixels aren't square at its size in pixels, as in `1728x1100`.
 
         Also raises OSError if the file can't be read.
         """
@@ -149,6 +152,7 @@ class Uploads:
             replace=replace,
             uncover=uncover or None,
             respect_trash=respect_trash or None,
+            original_size=original_size,
         )
         async with self._service.file_turn():
             with opened(picture) as (name, file):

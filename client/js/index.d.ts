@@ -228,6 +228,8 @@ export interface UploadOptions extends Terms, Sending {
   uncover?: boolean
   /** Throws Refused (`trashed-file`) if the same bytes were trashed, or were closed to strangers at the `key`. */
   respect_trash?: boolean
+  /** Keeps a TIFF whose pixels aren't square at its size in pixels, as in `1728x1100`. */
+  original_size?: string
   /** By default, a random one for this call. */
   idempotencyKey?: string
   /** Finds the upload and its jobs in the service's logs and dead letters. It is sent as `X-Request-ID`, and has up to 128 letters, digits, `.`, `_` and `-`. */

@@ -7,13 +7,12 @@ from pkgutil import resolve_name
 from typing import BinaryIO, overload
 
 from common.errors import TooLarge, UnsupportedMedia
-from common.formats import MEASURED, Format, Limits
+from common.formats import MEASURED, Format, Limits, Size
 from common.formats.header import Content, FileBytes, Header
 from common.formats.metadata_blocks import has_metadata
 from common.formats.sent_as_text import conversion_refusal, is_converted
 from common.formats.sniffing import SNIFFED_BYTES, sniff
-from common.formats.tiff import read_tiff
-from common.formats.tiff_pages import count_pages
+from common.formats.tiff import read_tiff, sizes_of_pages
 from common.formats.unsupported import NAMED_BY, is_raw, refusal_of
 
 WINDOW_BYTES = 64 * 1024
@@ -34,10 +33,15 @@ def measured_format(source: bytes | Path) -> Format | None:
 
     Blocks.
     """
+    return MEASURED.get(file_format(source) or "")
+
+
+def file_format(source: bytes | Path) -> Format | None:
+    """Does what `recognize` does, also for a file on disk. Blocks."""
     if isinstance(source, bytes):
-        return MEASURED.get(recognize(source) or "")
+        return recognize(source)
     with source.open("rb") as file:
-        return MEASURED.get(recognize(FileWindow(file)) or "")
+        return recognize(FileWindow(file))
 
 
 def recognize(content: Content) -> Format | None:
@@ -49,7 +53,7 @@ def recognize(content: Content) -> Format | None:
     return Format.RAW if kind is Format.TIFF and is_raw(FileBytes(kind, content, Limits())) else kind
 
 
-def read_header(content: Content, limits: Limits, page: int = 1) -> Header:
+def read_header(content: Content, limits: Limits, page: int = 1, original_size: Size | None = None) -> Header:
     """Recognizes the format, and returns its header, such as a PngHeader.
 
     Raises UnsupportedMedia if the file is damaged, cut off or of a kind that isn't decoded, and TooLarge if the picture
@@ -57,6 +61,7 @@ def read_header(content: Content, limits: Limits, page: int = 1) -> Header:
     the decoders find the rest. It refuses a format that is measured in the sandbox.
 
     `page` counts only in a format with pages. Raises InvalidProcessing if the file lacks it.
+    `original_size` is that of the file's image, if it has one (see `read_tiff`).
     """
     head = content[:NAMED_BY]
     kind = sniff(head) or sniff(content[:SNIFFED_BYTES])
@@ -64,7 +69,7 @@ def read_header(content: Content, limits: Limits, page: int = 1) -> Header:
         raise refusal_of(head)
     try:
         file = FileBytes(kind, content, limits)
-        return read_tiff(file, page) if kind is Format.TIFF else READERS[kind](file)
+        return read_tiff(file, page, original_size) if kind is Format.TIFF else READERS[kind](file)
     except TooLarge, UnsupportedMedia:
         # A signature in ASCII survives a conversion to text, but the sizes behind it don't.
         if is_converted(head):
@@ -159,6 +164,7 @@ class _QuickBytes(FileBytes):
 
 def _summary(found: Header, file: FileBytes) -> Header:
     """Leaves out what decoders need, which can take megabytes while the upload waits."""
+    page_sizes, pixel_sizes = sizes_of_pages(file) if found.kind is Format.TIFF else ((), ())
     return Header(
         kind=found.kind,
         size=found.size,
@@ -166,5 +172,6 @@ def _summary(found: Header, file: FileBytes) -> Header:
         frames=found.frames,
         loops=found.loops,
         has_metadata=has_metadata(file),
-        pages=count_pages(file) if found.kind is Format.TIFF else None,
+        page_sizes=page_sizes,
+        pixel_sizes=pixel_sizes,
     )

@@ -32,8 +32,10 @@ class Header:
     """What a file says about its picture, read without decoding pixels.
 
     `size` is the picture's as it is stored, before EXIF's `orientation` is applied. `loops` says how often an animation
-    is shown; 0 means for ever. `has_metadata`: it has XMP, IPTC or EXIF. Only `inspect` looks for that,
-    and only it counts the `pages` of a format that has them.
+    is shown; 0 means for ever. `has_metadata`: it has XMP, IPTC or EXIF. Only `inspect` looks for that.
+
+    Only `inspect` lists a TIFF's `page_sizes`. They are upright and as on paper, and (0, 0) for a page that can't be
+    read. `pixel_sizes` are the same as the file stores them, and empty unless the first differs.
     """
 
     kind: Format
@@ -41,8 +43,13 @@ class Header:
     orientation: int = 1
     frames: int = 1
     loops: int = 0
-    pages: int | None = field(default=None, compare=False)
+    page_sizes: tuple[Size, ...] = field(default=(), compare=False)
+    pixel_sizes: tuple[Size, ...] = field(default=(), compare=False)
     has_metadata: bool = field(default=False, compare=False)
+
+    @property
+    def pages(self) -> int | None:
+        return len(self.page_sizes) or None
 
     @property
     def upright_size(self) -> Size:

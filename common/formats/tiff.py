@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from common.errors import TooLarge
 from common.formats import Size
 from common.formats.exif import orientation_of
-from common.formats.header import FileBytes, Header
+from common.formats.header import FileBytes, Header, upright
 from common.formats.tiff_directory import Directory
-from common.formats.tiff_pages import find_page, size_in
+from common.formats.tiff_pages import find_page, pages_of, size_in
+from common.formats.tiff_paper import size_on_paper
 from common.formats.unsupported import refuse_raw
 
 WIDTH = 256
@@ -92,11 +93,13 @@ _INSTEAD = "an uncompressed RGB TIFF with 8 bits a sample, or as PNG"
 class TiffHeader(Header):
     """What a TIFF file says about its picture.
 
+    `size` is that on paper, and `grid` that of the pixels in the file.
     `piece`: the size of a tile or strip; the last strip may have fewer rows. `offsets` and `lengths`: where each piece
     is in the file.
     """
 
     directory: Directory
+    grid: Size
     compression: int
     row_bytes: int
     is_tiled: bool
@@ -109,31 +112,39 @@ class TiffHeader(Header):
 
         Tiles are always whole, even if they reach beyond the picture.
         """
-        (width, height), (across, down) = self.size, self.piece
+        (width, height), (across, down) = self.grid, self.piece
         for y in range(0, height, down):
             for _ in range(0, width, across):
                 yield down if self.is_tiled else min(down, height - y)
 
 
-def read_tiff(data: FileBytes, page: int = 1) -> TiffHeader:
-    """Returns the header of a page, counted from 1. Raises InvalidProcessing if there is no such page."""
-    refuse_raw(data, Directory(data))
-    directory = find_page(data, page)
-    size = size_in(directory)
+def read_tiff(data: FileBytes, page: int = 1, original_size: Size | None = None) -> TiffHeader:
+    """Returns the header of a page, counted from 1. Raises InvalidProcessing if there is no such page.
+
+    `original_size` is the size that the file's image was measured with. If that is the size of the first directory's
+    pixels, and not of the first page on paper, the image shows that directory, and all its pages keep their pixels.
+    """
+    first = Directory(data)
+    refuse_raw(data, first)
+    keeps_pixels = original_size is not None and original_size == _size_by_pixels(data, first)
+    directory = first if keeps_pixels and page == 1 else find_page(data, page)
+    grid = size_in(directory)
+    size = grid if keeps_pixels else size_on_paper(directory)
     data.check_size(size)
     compression = directory.number(COMPRESSION, PLAIN)
     if compression not in _COMPRESSIONS:
         raise data.unsupported(_OTHERS.get(compression, f"compression {compression}"), _INSTEAD)
     is_tiled = TILE_WIDTH in directory
-    piece = _piece(data, directory, size, is_tiled)
+    piece = _piece(data, directory, grid, is_tiled)
     offsets, lengths = _offsets_and_lengths(
-        data, directory, is_tiled, -(-size[0] // piece[0]) * -(-size[1] // piece[1])
+        data, directory, is_tiled, -(-grid[0] // piece[0]) * -(-grid[1] // piece[1])
     )
     header = TiffHeader(
         kind=data.kind,
         size=size,
         orientation=orientation_of(directory),
         directory=directory,
+        grid=grid,
         compression=compression,
         row_bytes=(piece[0] * _bits_a_pixel(data, directory, compression) + 7) // 8,
         is_tiled=is_tiled,
@@ -145,6 +156,28 @@ def read_tiff(data: FileBytes, page: int = 1) -> TiffHeader:
         raise TooLarge("The TIFF has too many channels for its size. Save it with fewer channels.")
     _check_pieces(data, header)
     return header
+
+
+def sizes_of_pages(data: FileBytes) -> tuple[tuple[Size, ...], tuple[Size, ...]]:
+    """Returns the `page_sizes` and the `pixel_sizes` of a Header."""
+    on_paper = []
+    by_pixels = []
+    for page in pages_of(data):
+        on_paper.append(_upright(size_on_paper(page), page) if page else (0, 0))
+        by_pixels.append(_upright(size_in(page), page) if page else (0, 0))
+    first = _size_by_pixels(data, Directory(data))
+    return tuple(on_paper), (first, *by_pixels[1:]) if first else ()
+
+
+def _size_by_pixels(data: FileBytes, first: Directory) -> Size | None:
+    """Returns the upright size of the first directory's pixels, or None if the first page has that on paper too."""
+    page = find_page(data, 1)
+    size = _upright(size_in(first), first)
+    return None if size == _upright(size_on_paper(page), page) else size
+
+
+def _upright(size: Size, directory: Directory) -> Size:
+    return upright(size, orientation_of(directory))
 
 
 def has_many_channels(directory: Directory) -> bool:

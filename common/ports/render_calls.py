@@ -16,6 +16,7 @@ from common.domain.jobs.forecast import pictures_per_process
 from common.domain.jobs.job import Lane
 from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.errors import Unavailable
+from common.formats import Size
 from common.ports.renderer import Measured
 
 # Measuring a PDF takes milliseconds, unless its table of objects has to be rebuilt.
@@ -106,7 +107,7 @@ class CallPace:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasureRequest:
-    """Asks for the measures of a file, or of a PDF's page.
+    """Asks for the measures of a file, or of a document's page. `original_size` is that of `RenderOptions`.
 
     Only a sandboxed process parses it, for a few seconds at most.
     """
@@ -114,6 +115,7 @@ class MeasureRequest:
     lane: Lane
     original: bytes | Path | RawObject
     page: int = 1
+    original_size: Size | None = None
     tried_by: str = ""
     if_passed_on: PassedCallPolicy | None = field(default=None, compare=False)
 

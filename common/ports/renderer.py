@@ -64,8 +64,10 @@ class Renderer(Protocol):
         Any other exception but Unavailable is an error in this program, and says nothing about the picture.
         """
 
-    async def measure(self, source: Path | bytes, owner: str, cpu_seconds: float, page: int = 1) -> Measured:
-        """Returns the measures of a file, or of a PDF's page.
+    async def measure(
+        self, source: Path | bytes, owner: str, cpu_seconds: float, page: int = 1, original_size: Size | None = None
+    ) -> Measured:
+        """Returns the measures of a file, or of a document's page. `original_size` is that of `RenderOptions`.
 
         Raises as `render` does, also if it needs a password.
         """

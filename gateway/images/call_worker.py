@@ -7,7 +7,7 @@ deadline, and is paid for with the CPU time that the worker reports.
 import asyncio
 from collections.abc import AsyncIterator, Collection
 from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple, Protocol
 from uuid import UUID
@@ -139,7 +139,7 @@ async def render_on_worker(
                 processing=processing.canonical,
                 marks=tuple(mark.raw_object for mark in marks),
                 large_key=VariantId.of(image.id, variant_name).key,
-                options=call.options,
+                options=replace(call.options, original_size=image.size_to_keep),
                 if_passed_on=if_passed_on,
             )
             reply = await ports.renders.call(request)
@@ -168,15 +168,18 @@ async def read_on_worker(
 
 
 async def measure_on_worker(
-    ports: Ports, limits: WorkLimits, call: WorkerCall, pdf: KeyedOriginal | bytes | Path, page: int = 1
+    ports: Ports, limits: WorkLimits, call: WorkerCall, document: KeyedOriginal | bytes | Path, page: int = 1
 ) -> MeasureReply:
-    """Has a worker measure a PDF's page.
+    """Has a worker measure a document's page.
 
     Raises Unavailable, and what `located_original` does.
     """
-    located = located_original(ports, pdf) if isinstance(pdf, KeyedOriginal) else nullcontext(pdf)
+    located = located_original(ports, document) if isinstance(document, KeyedOriginal) else nullcontext(document)
+    size = document.size_to_keep if isinstance(document, KeyedOriginal) else None
     async with _in_slot(ports, limits, call) as if_passed_on, located as original:
-        request = MeasureRequest(lane=call.lane, original=original, page=page, if_passed_on=if_passed_on)
+        request = MeasureRequest(
+            lane=call.lane, original=original, page=page, original_size=size, if_passed_on=if_passed_on
+        )
         reply = await ports.renders.call(request)
     await _charge(call, reply)
     return reply

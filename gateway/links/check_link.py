@@ -19,7 +19,6 @@ from common.domain.delivery.link import (
 from common.domain.images.focus_followers import steps_for
 from common.domain.images.image import Image
 from common.domain.processings.focus import check_has_point
-from common.domain.visibility.missed_areas import check_new_areas
 from common.domain.visibility.viewers import LINK_MAKER, Standing, view_of
 from common.errors import ImageNotFound, InvalidLink
 from common.ports import Ports
@@ -31,6 +30,7 @@ from gateway.images.add_rendition import (
     expected_bytes_of,
     shrink_unless_exact,
 )
+from gateway.images.check_page_areas import check_sent_areas
 from gateway.images.check_watermarks import keep_marks
 from gateway.images.copy_files import keep_original
 from gateway.images.get_image import image_id_of
@@ -65,7 +65,7 @@ async def check_link(
     view_of(LINK_MAKER, Standing.for_owner(image))
     steps, picks_format = parse_link_steps(processing)
     if not is_preset:
-        check_new_areas(steps, image)
+        await check_sent_areas(ports, limits, caller.payer, steps, image)
     steps = processing_to_check(steps, picks_format=picks_format)
     steps = shrink_unless_exact(steps, image, policy)
     check_models(steps, policy)

@@ -16,7 +16,6 @@ from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Lane
 from common.domain.processings.processing import Processing
 from common.domain.processings.size_limits import check_full_size
-from common.domain.visibility.missed_areas import check_new_areas
 from common.domain.visibility.viewers import LINK_MAKER, Standing, Viewed, view_of
 from common.errors import Unavailable
 from common.formats import Format
@@ -29,6 +28,7 @@ from common.usecases.fetch_file import find_mark
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker
+from gateway.images.check_page_areas import check_sent_areas
 from gateway.images.copy_files import keep_original
 from gateway.images.fetch_content import Content, processing_failed
 from gateway.links.auto_format import is_photo, link_choices
@@ -64,7 +64,7 @@ class Previews:
         view_of(LINK_MAKER, Standing.for_owner(upload))
         if not is_preset:
             sent_steps, _ = parse_link_steps(processing)
-            check_new_areas(sent_steps, upload)
+            await check_sent_areas(self._ports, self._limits, caller.payer, sent_steps, upload)
 
         async def work(_: None) -> tuple[Processing, Render]:
             chosen = await self._in_format(caller, upload, processing, client.accept)

@@ -11,7 +11,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.images.image import DEFAULT_NAME, Priority
 from common.domain.images.label_checks import checked_key, checked_metadata, checked_tags, checked_window
 from common.domain.images.labels import Labels
-from common.domain.images.upload_options import UploadOptions, checked_priority
+from common.domain.images.upload_options import UploadOptions, checked_original_size, checked_priority
 from gateway.http.json_bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES
 from gateway.requests.parameters import DESCRIBED
@@ -21,6 +21,7 @@ from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL, Edge
 REPLACE = "if an image with another file or other steps has the key, this one takes it over once it is completed"
 UNCOVER = "take the key even if the image that has it hides an area or faces, and this one doesn't"
 RESPECT_TRASH = "refuse a file that you have trashed, or that left this key while it had a window or hid something"
+ORIGINAL_SIZE = "for a TIFF whose pixels aren't square: its size in pixels, as in 1728x1100, if it is to keep that"
 
 
 class OptionsRequest(BaseModel):
@@ -64,6 +65,7 @@ class ImageRequest(OptionsRequest):
     replace: StrictBool | None = Field(None, description=REPLACE)
     uncover: StrictBool | None = Field(None, description=UNCOVER)
     respect_trash: StrictBool | None = Field(None, description=RESPECT_TRASH)
+    original_size: str | None = Field(None, description=ORIGINAL_SIZE)
 
     def checked(self, caller: Principal, settings: Settings) -> UploadOptions:
         return replace(
@@ -72,6 +74,7 @@ class ImageRequest(OptionsRequest):
             replace=bool(self.replace),
             uncovers=bool(self.uncover),
             respects_trash=bool(self.respect_trash),
+            original_size=checked_original_size(self.original_size),
         )
 
 

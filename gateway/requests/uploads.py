@@ -26,7 +26,7 @@ from common.domain.images.label_checks import (
 )
 from common.domain.images.labels import Labels
 from common.domain.images.page_names import is_page
-from common.domain.images.upload_options import UploadOptions, check_name, checked_priority
+from common.domain.images.upload_options import UploadOptions, check_name, checked_original_size, checked_priority
 from common.domain.processings.presets import names_preset
 from common.domain.processings.processing import MAX_TEXT, Processing
 from common.errors import InvalidParameter, StalledBody, TooManyRenditions, readable_size
@@ -62,6 +62,7 @@ FIELDS = FormFields(
         "replace": 1,
         "uncover": 1,
         "respect_trash": 1,
+        "original_size": 1,
     },
     # Uppy and Dropzone add these by themselves.
     is_ignored=lambda name: name in ("name", "type", "relativePath", "fullPath"),
@@ -171,6 +172,7 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
         replace=_is_on("replace", _text(form, "replace")),
         uncovers=_is_on("uncover", _text(form, "uncover")),
         respects_trash=_is_on("respect_trash", _text(form, "respect_trash")),
+        original_size=checked_original_size(_text(form, "original_size")),
     )
 
 

@@ -40,10 +40,12 @@ from common.observability.telemetry import SOURCE_FETCHES, SOURCE_REVALIDATIONS,
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import WorkLimits
+from gateway.dialects.protections import covers_of
 from gateway.images.copy_files import announce_discarded
 from gateway.images.get_image import wait_until_final
 from gateway.images.new_files import NEW_FILES, NewFile, NewFiles
 from gateway.sources.commit_copy import commit_new_copy
+from gateway.sources.default_areas import hides_area
 from gateway.sources.download_file import Download, Downloader
 from gateway.sources.firewalls import Firewalls
 from gateway.sources.opt_in_formats import measure_for_source
@@ -317,6 +319,7 @@ class CopyFetcher:
             replace=replaces,
             copy=OriginCopy(validator=download.validator, checked_at=fetch.began),
             opt_ins=source.opt_ins,
+            keeps_pixels=hides_area(covers_of(source)),
         )
         return UploadRequest(
             owner=source.owner,

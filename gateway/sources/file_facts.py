@@ -1,8 +1,9 @@
 """Reads the facts about an image's file that the database doesn't store.
 
-These are its EXIF orientation, whether it is a photo, and the size of a later page. Only a few URLs need them, so they
-are read on demand. Concurrent requests share each read, and the results are cached in the image's *record* (see
-records.py). The record also remembers workers' recent failures, so that a hopeless render isn't repeated at once.
+These are its EXIF orientation, whether it is a photo or stretched, and the size of a later page. Only a few URLs need
+them, so they are read on demand. Concurrent requests share each read, and the results are cached in the image's
+*record* (see records.py).
+The record also remembers workers' recent failures, so that a hopeless render isn't repeated at once.
 """
 
 from collections.abc import Hashable
@@ -18,6 +19,7 @@ from common.domain.visibility.viewers import Viewed
 from common.errors import BlobNotFound, FileLost, RenderInterrupted
 from common.formats import Format
 from common.formats.check_upload import inspect
+from common.formats.header import Header
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.runtime.coalescer import Coalescer
@@ -38,7 +40,7 @@ from gateway.sources.unsigned_budget import Visitor, VisitorBill
 # the picture, and imgproxy always applies it.
 _FORMATS_WITH_EXIF_ORIENTATION = (Format.JPEG, Format.PNG, Format.WEBP, Format.TIFF)
 
-_FactName = Literal["orientation", "is photo"]
+_FactName = Literal["orientation", "is photo", "is stretched"]
 
 
 class _FactRequest(NamedTuple):
@@ -82,6 +84,13 @@ class FileFacts:
         Raises FileLost, and what `located_original` does.
         """
         return bool(await self._cached_or_read(upload, "is photo"))
+
+    async def is_stretched(self, upload: Viewed) -> bool:
+        """Returns whether a TIFF was measured as on paper, and that differs from its pixels.
+
+        Raises FileLost, and what `located_original` does.
+        """
+        return bool(await self._cached_or_read(upload, "is stretched"))
 
     async def at_page(self, upload: Viewed, page: int, visitor: Visitor) -> Viewed:
         """Returns the upload with the width and height of this page, if it is a document, and else unchanged.
@@ -135,22 +144,24 @@ class FileFacts:
         payer = Payer(upload.owner, Party.FETCHES)
         async with self._limits.transfers.slot(payer):
             if fact.name == "orientation":
-                value = await self._read_orientation(upload, payer)
+                value = (await self._read_header(upload, payer)).orientation
+            elif fact.name == "is stretched":
+                pixel_sizes = (await self._read_header(upload, payer)).pixel_sizes
+                value = bool(pixel_sizes) and pixel_sizes[0] != upload.size_to_keep
             else:
                 value = await is_photo(self._ports, upload)
         with self._records.changing_image(upload.id) as record:
             record.facts[fact.name] = value
         return value
 
-    async def _read_orientation(self, upload: Viewed, payer: Payer) -> int:
+    async def _read_header(self, upload: Viewed, payer: Payer) -> Header:
         async with located_original(self._ports, upload) as file:
             with temporary_paths() as new_path:
                 try:
                     content = await fetch_file(self._ports, file, new_path) if isinstance(file, RawObject) else file
                 except BlobNotFound, RenderInterrupted:
                     raise FileLost from None
-                header = await self._limits.in_thread(payer, partial(inspect, content, self._policy.limits))
-                return header.orientation
+                return await self._limits.in_thread(payer, partial(inspect, content, self._policy.limits))
 
     async def _measure(self, request: _PageRequest) -> Measured | Failure:
         """Has a worker measure a page, and keeps the size or the failure in the image's record."""

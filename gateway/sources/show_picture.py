@@ -34,6 +34,7 @@ from gateway.dialects.url_parser import ParsedRequest
 from gateway.images.fetch_content import Content, processing_failed
 from gateway.sources.attempts import Attempt, FileNeeded, NeededFile
 from gateway.sources.choose_processing import choose_optimizations, choose_processing
+from gateway.sources.default_areas import check_areas_in_place
 from gateway.sources.describe_picture import Describer, ImageToDescribe
 from gateway.sources.expiry import check_not_expired
 from gateway.sources.fetch_copy import still_changing_error
@@ -159,6 +160,7 @@ class SourcePictures:
         visitor = Visitor(request.source, attempt.url.is_signed, client.address)
         originals = await self._find_originals(client, attempt, visitor)
         try:
+            await check_areas_in_place(self.facts, request, originals.image.upload)
             if request.options.description:
                 subject = ImageToDescribe(originals.image.upload, request, visitor, originals.is_new_image)
                 variant = await self._describer.describe(client, subject, request.options.description)

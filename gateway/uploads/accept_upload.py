@@ -22,7 +22,7 @@ from common.domain.processings.focus import at_focus
 from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Resize
-from common.domain.visibility.missed_areas import check_areas
+from common.domain.visibility.missed_areas import check_areas, check_page_areas, later_page_with_areas
 from common.errors import InvalidProcessing, UnsupportedMedia, too_large
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly, measured_format
@@ -35,6 +35,7 @@ from common.ports import Ports
 from common.ports.work_limits import ReceivedFile, Spool, WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_models, expected_bytes
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
+from gateway.uploads.keep_size import with_kept_size
 from gateway.uploads.measure_file import measure_file
 from gateway.uploads.store_upload import AcceptedUpload, store_upload
 from gateway.uploads.upload_request import UploadRequest
@@ -84,7 +85,7 @@ async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy,
     Raises:
         UnsupportedMedia: The file is damaged, or its format isn't allowed.
         TooLarge: The picture is beyond the limits.
-        InvalidParameter: The picture is smaller than its ticket allows.
+        InvalidParameter: The picture is smaller than its ticket allows, or can't have the `original_size`.
         InvalidProcessing: A rendition is impossible or too costly.
         TooManyRenditions: `page:all` would make too many pages.
         Unavailable: A service that the checks need is down or busy.
@@ -97,32 +98,51 @@ async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy,
     def check_header(header: Header, measured: Measured | None = None) -> Image:
         return _checked_image(image_id, request, rules, watermark_sizes, header, measured)
 
-    def check_unless_worker_needed() -> Image | _NeedsWorker:
+    def has_one_size(header: Header) -> bool:
+        return not (header.pixel_sizes or request.options.original_size)
+
+    def check_unless_more_needed() -> Image | Header | _NeedsWorker:
         kind = measured_format(content)
         if kind:
             return _NeedsWorker(kind)
-        return check_header(inspect(content, rules.limits))
+        header = inspect(content, rules.limits)
+        return check_header(header) if has_one_size(header) else header
 
     # On the event loop: most uploads are so quick to check that they need no thread.
     step_count = sum(len(processing.steps) for processing in renditions)
     is_quick = step_count <= QUICK_PROCESSING_STEPS and not any(processing.all_pages for processing in renditions)
     if is_quick and isinstance(content, bytes):
         header = inspect_quickly(content, rules.limits)
-        if header:
+        if header and has_one_size(header):
             return check_header(header)
 
     # In a thread: any other file that the gateway may parse itself.
     allowed = [kind for kind in request.options.allowed_formats if kind not in rules.missing_formats]
     with allowing(allowed):  # A refusal lists these formats.
-        outcome = await limits.in_thread(request.payer, check_unless_worker_needed)
+        outcome = await limits.in_thread(request.payer, check_unless_more_needed)
     if isinstance(outcome, Image):
         return outcome
+    if isinstance(outcome, Header):
+        sized_header = await with_kept_size(ports, limits, request, outcome)
+        return await limits.in_thread(request.payer, lambda: check_header(sized_header))
 
     # With a worker: it measures the file, and a thread checks the renditions against the result.
     measured = await _measure_on_worker(ports, limits, request, image_id, outcome.kind)
     size = measured.width, measured.height
     measured_header = Header(kind=outcome.kind, size=size, has_metadata=can_have_metadata(outcome.kind))
-    return await limits.in_thread(request.payer, lambda: check_header(measured_header, measured))
+    measured_header = await with_kept_size(ports, limits, request, measured_header)
+    image = await limits.in_thread(request.payer, lambda: check_header(measured_header, measured))
+    await _check_areas_of_later_pages(ports, limits, request, outcome.kind)
+    return image
+
+
+async def _check_areas_of_later_pages(ports: Ports, limits: WorkLimits, request: UploadRequest, kind: Format) -> None:
+    """Has a worker measure each page that a rendition names and hides an area on."""
+    for name, processing in request.options.renditions.items():
+        page = later_page_with_areas(processing)
+        if page and name in request.options.sent_names:
+            measured = await measure_file(ports, limits, request.file.content, request.payer, Lane(request.owner), page)
+            check_page_areas(processing, kind, (measured.width, measured.height))
 
 
 async def _measure_on_worker(
@@ -203,7 +223,7 @@ def _checked_image(
         followers = {name: _without_enlarging(parse(text)).canonical for name, text in followers.items()}
     for name, processing in renditions.items():
         if asked_names[name] in options.sent_names:
-            check_areas(processing, header.kind, size)
+            _check_areas(processing, header)
 
     # An image whose only rendition is the default one stores no names: the default name is implied.
     has_only_default = list(renditions) == [DEFAULT_NAME]
@@ -231,6 +251,14 @@ def _checked_image(
         **options.labels.given_labels(),
     )
     return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))
+
+
+def _check_areas(processing: Processing, header: Header) -> None:
+    """Checks the areas on the first page, or on a later one if the header has its size."""
+    check_areas(processing, header.kind, header.upright_size)
+    page = later_page_with_areas(processing)
+    if page and header.page_sizes and all(header.page_sizes[page - 1]):
+        check_page_areas(processing, header.kind, header.page_sizes[page - 1])
 
 
 def _possible_animation(processing: Processing, original: Animation, *, is_default: bool) -> Processing:

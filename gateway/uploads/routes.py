@@ -17,7 +17,7 @@ from common.resources import IMAGES, ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import is_json
 from gateway.problems import DOCUMENTED
-from gateway.requests.options import REPLACE, RESPECT_TRASH, UNCOVER, ImportRequest, read_json
+from gateway.requests.options import ORIGINAL_SIZE, REPLACE, RESPECT_TRASH, UNCOVER, ImportRequest, read_json
 from gateway.requests.parameters import DESCRIBED, EXAMPLES
 from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, note_if_client_left, options_of, received_form
 from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL
@@ -180,6 +180,7 @@ def _form_documentation() -> dict[str, Any]:
         "replace": {"type": "boolean", "default": False, "description": REPLACE},
         "uncover": {"type": "boolean", "default": False, "description": UNCOVER},
         "respect_trash": {"type": "boolean", "default": False, "description": RESPECT_TRASH},
+        "original_size": {"type": "string", "description": ORIGINAL_SIZE},
     }
     schema = {"type": "object", "properties": fields, "required": ["image"], "additionalProperties": False}
     kinds = ", ".join(kind.value for kind in Format)

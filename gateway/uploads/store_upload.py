@@ -196,6 +196,8 @@ def _fingerprint(image: Image, options: UploadOptions) -> str:
         parts.append(json.dumps([sorted(image.tags), image.metadata, image.key], sort_keys=True))
     if image.key and options.replace:
         parts.append("replace")
+    if options.original_size:
+        parts.append(f"size {image.width}x{image.height}")
     if image.focus:
         parts.append(f"focus {image.focus[0]} {image.focus[1]}")
     # The three labels above keep their released form. Any label that is added later counts here.

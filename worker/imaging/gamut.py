@@ -33,7 +33,7 @@ def resolve_gamut(requested: Processing, data: bytes, limits: Limits) -> Process
     if not requested.keeps_gamut:
         return requested
     if not measured_format(data) and all(step.works_in_p3 for step in requested.steps):
-        header = read_header(data, limits, requested.page or 1)
+        header = read_header(data, limits, requested.page or 1, requested.original_size)
         if requested.output_format(header.kind) in _FORMATS and _has_wide_colours(data, header):
             return requested
     return replace(requested, keeps_gamut=False)

@@ -4,6 +4,7 @@ An SVG or a PDF is only measured: it is drawn later, when the steps are known.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from typing import Any
@@ -28,6 +29,12 @@ from worker.imaging.pdf.pages import draw_page, measure_page
 from worker.imaging.svg.drawing import Drawing
 from worker.imaging.vector_steps import draw_vector
 from worker.pool.files import Files
+
+
+def parse_for(processing_text: str, options: RenderOptions) -> Processing:
+    """Returns the processing, with what its decoder must know of the options."""
+    processing = parse(processing_text)
+    return replace(processing, original_size=options.original_size) if options.original_size else processing
 
 
 def open_picture(
@@ -57,7 +64,7 @@ def header_of(data: bytes, processing: Processing, limits: Limits) -> Header:
     return Header(kind=kind, size=size)
 
 
-def measure(files: Files, processing_text: str, limits: Limits, _options: RenderOptions) -> Measured:
+def measure(files: Files, processing_text: str, limits: Limits, options: RenderOptions) -> Measured:
     """A RenderFunction that measures a file, or the processing's page of a document.
 
     It writes nothing.
@@ -67,7 +74,7 @@ def measure(files: Files, processing_text: str, limits: Limits, _options: Render
     kind = recognize(data)
     if kind is Format.TIFF:
         with damage_is_refused():
-            width, height = read_header(data, limits, page).upright_size
+            width, height = read_header(data, limits, page, options.original_size).upright_size
             pages = count_pages(FileBytes(kind, data, limits))
         return Measured(width=width, height=height, pages=pages)
     if kind is None or kind is Format.PDF or not kind.traits.is_measured:

@@ -36,6 +36,7 @@ from worker.imaging.gamut import resolve_gamut, with_colours_in_p3
 from worker.imaging.lighter import Still, lightest, needs_png
 from worker.imaging.metadata.credit import Credit
 from worker.imaging.metadata.reading import Metadata
+from worker.imaging.opening import parse_for
 from worker.imaging.output import Output
 from worker.imaging.placeholder import placeholder_of
 from worker.imaging.resolution import resolve_dpi
@@ -93,7 +94,7 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit.
     """
-    as_written = processing.parse(processing_text)
+    as_written = parse_for(processing_text, options)
     requested = as_written
     source = _read_source(files, limits, is_quick=options.is_quick and requested.effort is not Effort.HIGH)
 

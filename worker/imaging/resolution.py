@@ -52,7 +52,7 @@ def resolve_dpi(requested: Processing, data: bytes, limits: Limits) -> Processin
     if kind:  # A video or a camera's raw file is no scan.
         return requested.without_dpi()
 
-    header = read_header(data, limits, page)
+    header = read_header(data, limits, page, requested.original_size)
     if header.kind.is_drawn:
         return at_resolution(requested.applied_to(header.kind), VECTOR_RESOLUTION, header.size)
     resolution = _upright_resolution(FileBytes(header.kind, data, limits), header, page)

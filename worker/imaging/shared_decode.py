@@ -15,7 +15,6 @@ from typing import BinaryIO
 
 from PIL import Image
 
-from common.domain.processings import processing
 from common.domain.processings.processing import Processing
 from common.domain.processings.reduced_decoding import large_jpeg_box
 from common.domain.processings.reduced_steps import needs_translation
@@ -27,7 +26,7 @@ from common.formats.sniffing import sniff
 from worker.imaging.decoding import checked_header, damage_is_refused, frames_of
 from worker.imaging.decoding.picture import Frame, mapped
 from worker.imaging.gamut import resolve_gamut
-from worker.imaging.opening import header_of, open_picture
+from worker.imaging.opening import header_of, open_picture, parse_for
 from worker.imaging.steps import drawing as steps
 from worker.pool.files import Files, size_of
 from worker.pool.shared_size import needed_size
@@ -41,7 +40,7 @@ _KEPT_FORMATS = (Format.HEIC, Format.AVIF, Format.PNG, Format.JXL)
 _LEAST_KEPT_PIXELS = 1_000_000
 
 
-def share(files: Files, text: str, limits: Limits, _options: RenderOptions) -> None:
+def share(files: Files, text: str, limits: Limits, options: RenderOptions) -> None:
     """Makes the shared picture of the source, and writes its pixels to the target.
 
     Raises the same errors as rendering it.
@@ -49,7 +48,7 @@ def share(files: Files, text: str, limits: Limits, _options: RenderOptions) -> N
     Writes nothing for an animation, nor for a transparent picture: each resize rounds its colours and its transparency,
     and two would show.
     """
-    requested = processing.parse(text)
+    requested = parse_for(text, options)
     data = files.read_source()
     with damage_is_refused():
         # The shared picture has no format of its own. PNG stands for those that keep wide colours.

@@ -106,7 +106,7 @@ class Attempt:
         original = await files.source(job)
         steps = parse(job.task.processing)
         watermarks = [await files.mark(job, mark_id, new_path) for mark_id in steps.marks]
-        options = RenderOptions(reads_embedded=job.reads_embedded)
+        options = RenderOptions(reads_embedded=job.reads_embedded, original_size=job.original.size_to_keep)
 
         with stage("render"):
             async with self._worker.held.process(self._image.claim, job):

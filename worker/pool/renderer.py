@@ -162,10 +162,13 @@ class RenderPool:
                 raise RuntimeError("a render process responded without a result")
             return await take_result(rendered, written, target, self._settings.max_result_bytes)
 
-    async def measure(self, source: Path | bytes, owner: str, cpu_seconds: float, page: int = 1) -> Measured:
+    async def measure(
+        self, source: Path | bytes, owner: str, cpu_seconds: float, page: int = 1, original_size: Size | None = None
+    ) -> Measured:
         with open_source(source) as reading, unnamed_file(0) as unused:
             files = Files(reading, unused)
-            request = _Request(MEASURE, files, Processing(page=page), owner, self._cpu_limit(cpu_seconds))
+            options = RenderOptions(original_size=original_size)
+            request = _Request(MEASURE, files, Processing(page=page), owner, self._cpu_limit(cpu_seconds), options)
             measured = await self._result_of(request)
         if not isinstance(measured, Measured):
             raise crashed()
@@ -187,12 +190,13 @@ class RenderPool:
         if shared is None:
             return None
         width, height = shared.leading_resize.size_after(size) if shared.leading_resize else size
+        options = RenderOptions(original_size=size)
         bytes_per_pixel = 4 if shared.needs_colours else 1
 
         try:
             with open_source(source) as reading, unnamed_file(width * height * bytes_per_pixel) as pixels:
                 await self._result_of(
-                    _Request(SHARE, Files(reading, pixels), shared, owner, self._settings.render_seconds)
+                    _Request(SHARE, Files(reading, pixels), shared, owner, self._settings.render_seconds, options)
                 )
                 return read_only(pixels)
         except (Unavailable, RenderFailed, OSError) as error:

@@ -23,6 +23,7 @@ from common.ports.renderer import Measured, Renderer, ResultBuffer
 from common.runtime.cpu_meter import cpu_meter
 from common.runtime.stop_signals import mark_working
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
+from worker.renders.original_size import with_original_size
 from worker.renders.pass_on import kind_of, passing_on
 from worker.renders.render_slots import RenderSlots
 
@@ -102,15 +103,18 @@ class RequestRenderer:
             fetch_seconds = time.monotonic() - began
         if isinstance(request, MeasureRequest):
             async with self._slots.slot(request.lane):
-                return await self._renderer.measure(original, request.lane.owner, MEASURE_SECONDS, request.page)
+                return await self._renderer.measure(
+                    original, request.lane.owner, MEASURE_SECONDS, request.page, request.original_size
+                )
         steps = parse(request.processing)
+        options = await with_original_size(ports, request, original)
         target = ResultBuffer(new_path)
         marks = [await self._marks.fetch(ports, each, new_path) for each in request.marks]
         async with self._slots.slot(request.lane):
             began = time.monotonic()
             with stage("render"):
                 rendered = await self._renderer.render(
-                    original, target, steps, request.lane.owner, marks, options=request.options
+                    original, target, steps, request.lane.owner, marks, options=options
                 )
         made_at = datetime.now(UTC)
         content = target.content

@@ -76,7 +76,7 @@ class EmbeddedReader:
     async def _count_pages(self, file: Original, content: Path | bytes) -> int | None:
         """Returns None if the file is damaged or beyond today's limits. Its facts are still worth storing then."""
         try:
-            return (await self._renderer.measure(content, file.owner, MEASURE_SECONDS)).pages
+            return (await self._renderer.measure(content, file.owner, MEASURE_SECONDS, 1, file.size_to_keep)).pages
         except RenderFailed as error:
             log.warning("pages not counted", image_id=str(file.id), detail=error.detail)
             await self._ports.embedded.give_up_reading(file.id)

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from cli.moving.importing.exports.exported_hiding import ExportedHiding
+from cli.moving.importing.exports.exported_size import ExportedSize
 from common.domain.images.window import ALWAYS, Window
 from common.formats import Format
 
@@ -25,6 +26,7 @@ class Entry:
         twin_count: For an exported image without a key, the number of such images with these bytes, including itself.
             The new image gets no key either, and `key` only names the file in reports. Otherwise 0.
         hiding: For an exported original, what its image hid.
+        size: For an exported original, the size that its image was measured with.
         window: When the picture may be public, as an export or a list says.
         version: The file's version, if the list names one, as Cloudinary's export does.
     """
@@ -41,6 +43,7 @@ class Entry:
     focus: tuple[float, float] | None = None
     twin_count: int = 0
     hiding: ExportedHiding = field(default_factory=ExportedHiding)
+    size: ExportedSize | None = None
     window: Window = ALWAYS
     version: str = ""
 

@@ -313,6 +313,7 @@ def _message_of(request: AnyRequest) -> RenderMessage | MeasureMessage:
             account=request.lane,
             original=original,
             page=request.page,
+            original_size=request.original_size,
             request_id=request_id,
             traceparent=traceparent(),
         )

@@ -17,6 +17,7 @@ from common.domain.images.rendition import Failure, Rendered
 from common.domain.jobs.job import Lane
 from common.domain.processings.render_options import RenderOptions
 from common.domain.sources.optimizations import Optimizations
+from common.formats import Size
 from common.ports.renderer import Measured
 
 # A worker that hasn't renewed a lease for this long may be dead, so its request is sent again. Its reply still counts.
@@ -137,6 +138,7 @@ class MeasureMessage:
     account: Lane  # the name that other releases read
     original: RawObject | None
     page: int
+    original_size: Size | None = None
     request_id: str | None
     traceparent: str | None
 

@@ -211,7 +211,11 @@ class _CallServer:
 def _request_in(message: RenderMessage | MeasureMessage, file: bytes, tried_by: str) -> AnyRequest:
     if isinstance(message, MeasureMessage):
         return MeasureRequest(
-            lane=message.account, original=message.original or file, page=message.page, tried_by=tried_by
+            lane=message.account,
+            original=message.original or file,
+            page=message.page,
+            original_size=message.original_size,
+            tried_by=tried_by,
         )
     return RenderRequest(
         lane=message.account,

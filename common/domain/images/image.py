@@ -17,7 +17,7 @@ from common.domain.images.labels import Labels
 from common.domain.images.page_names import page_in, page_processings
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
-from common.formats import Format
+from common.formats import Format, Size
 
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
@@ -108,6 +108,11 @@ class Original:
     def has_uncounted_pages(self) -> bool:
         """Whether it is a TIFF that was stored without its number of pages."""
         return self.pages is None and self.content_type == Format.TIFF
+
+    @property
+    def size_to_keep(self) -> Size | None:
+        """The size that a worker must be told, because it could measure a TIFF in two ways. None for other files."""
+        return (self.width, self.height) if self.content_type == Format.TIFF else None
 
     @property
     def is_copy(self) -> bool:

@@ -14,6 +14,8 @@ from uuid import UUID
 
 from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus
+from common.domain.steps import Hidden
+from common.domain.visibility.hiding import image_hides
 from common.domain.visibility.uncovering import uncovered_at_path, uncovered_by_upload
 from common.errors import KeyTaken, WouldUncover
 
@@ -25,6 +27,12 @@ def check_keeps_hidden(image: Image, stored: Image) -> None:
 
 
 def _refusal_to_uncover(image: Image, stored: Image) -> KeyTaken | None:
+    if _moves_hidden_area(image, stored):
+        return KeyTaken(
+            stored.id,
+            f"The image {stored.id} has this key and this file, and hides an area that was measured at another size. "
+            f"Send original_size={stored.width}x{stored.height}, or send uncover=true with areas for the new size.",
+        )
     is_same_upload = image.sha256 == stored.sha256 and not stored.is_copy
     if is_same_upload and (step := uncovered_by_upload(image, stored)):
         return KeyTaken(
@@ -39,6 +47,13 @@ def _refusal_to_uncover(image: Image, stored: Image) -> KeyTaken | None:
             "Give its first rendition that step and those before it, or send uncover=true if it needs none.",
         )
     return None
+
+
+def _moves_hidden_area(image: Image, stored: Image) -> bool:
+    """Whether both have the same file at different sizes, so that equal steps hide different parts of it."""
+    if image.sha256 != stored.sha256 or image.size_to_keep == stored.size_to_keep:
+        return False
+    return Hidden.AREA in image_hides(stored)
 
 
 def displaces(image: Upload, holder: Upload) -> bool:

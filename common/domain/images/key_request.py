@@ -112,8 +112,8 @@ class KeyRequest:
         return None if is_unchanged else changed
 
     def _repeats(self, stored: Image) -> bool:
-        """Whether the stored image has the same file, and all renditions that the upload asks for."""
-        if self.image.sha256 != stored.sha256:
+        """Whether the stored image has the same file and size, and all renditions that the upload asks for."""
+        if self.image.sha256 != stored.sha256 or self.image.size_to_keep != stored.size_to_keep:
             return False
         return self.has_default_steps or difference(self.image, stored) is None
 

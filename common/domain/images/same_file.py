@@ -10,6 +10,8 @@ def difference(image: Image, stored: Image) -> str | None:
     Both must also have the same first rendition, because that is an image's `result`. A crop that follows the focus
     is the same wherever the focus is.
     """
+    if image.size_to_keep != stored.size_to_keep:
+        return f"it was measured at {stored.width} × {stored.height} pixels"
     if image.first is None:
         return None
     has = stored.named()

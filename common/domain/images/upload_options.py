@@ -17,7 +17,7 @@ from common.domain.images.page_names import MAX_NAME_LENGTH
 from common.domain.images.window import Window
 from common.domain.processings.processing import Processing, parse
 from common.errors import Forbidden, InvalidParameter
-from common.formats import OPT_INS, Format
+from common.formats import OPT_INS, Format, Size
 
 # A rendition's name, such as `thumb` or `hero-2x`.
 NAME = rf"[a-z][a-z0-9_-]{{0,{MAX_NAME_LENGTH - 1}}}"
@@ -36,6 +36,8 @@ class UploadOptions:
         replace: The image may take its key from an image with other bytes or steps.
         uncovers: It needn't hide what that image does.
         respects_trash: The upload is refused if it would publish a file that its owner has closed.
+        original_size: The size that the image must get, if its file can be measured in two ways.
+        keeps_pixels: Such a file is measured by its pixels, and not as on paper.
         copy: Set if a source has fetched the file.
         opt_ins: The opt-ins that are on.
         min_width, min_height: The smallest upright picture that a ticket accepts, in pixels.
@@ -50,6 +52,8 @@ class UploadOptions:
     replace: bool = False
     uncovers: bool = False
     respects_trash: bool = False
+    original_size: Size | None = None
+    keeps_pixels: bool = False
     copy: OriginCopy | None = None
     opt_ins: frozenset[str] = OPT_INS
     min_width: int | None = None
@@ -87,6 +91,16 @@ def check_name(name: str) -> None:
         )
 
 
+def checked_original_size(text: str | None) -> Size | None:
+    """Parses a size such as `1728x1100`. Raises InvalidParameter."""
+    if not text:
+        return None
+    match = re.fullmatch(r"([0-9]{1,9})x([0-9]{1,9})", text)
+    if match is None:
+        raise InvalidParameter("original_size", "must be a width and a height in pixels, as in 1728x1100")
+    return int(match[1]), int(match[2])
+
+
 def checked_priority(text: str, caller: Principal, high_priority_role: str | None) -> Priority:
     """Returns the priority that the text names.
 
@@ -121,6 +135,7 @@ def options_as_text(options: UploadOptions, opt_ins: frozenset[str] = frozenset(
         "replace": options.replace,
         "uncovers": options.uncovers,
         "respects_trash": options.respects_trash,
+        "original_size": options.original_size,
         "min_width": options.min_width,
         "min_height": options.min_height,
         **{name: name in opt_ins for name in sorted(OPT_INS)},
@@ -146,6 +161,7 @@ def stored_options(ticket: Ticket) -> UploadOptions:
         uncovers=terms.get("uncovers", False),
         respects_trash=terms.get("respects_trash", False),
         opt_ins=frozenset(name for name in OPT_INS if ticket.is_direct or terms.get(name)),
+        original_size=tuple(terms["original_size"]) if terms.get("original_size") else None,
         min_width=terms.get("min_width"),
         min_height=terms.get("min_height"),
     )

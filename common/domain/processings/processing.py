@@ -50,6 +50,7 @@ class Processing:
 
     Attributes:
         page: The page of a PDF or a TIFF, counted from 1.
+        original_size: A render process notes `RenderOptions.original_size` here for its decoder. No text has it.
         all_pages: Whether `page:all` asks for a rendition of each page. No row or worker gets it: see page_names.py.
         second: The time of a video's frame. Other files ignore it.
         background: The colour under transparent parts, as RRGGBB. Without it, they stay transparent, or become white
@@ -64,6 +65,7 @@ class Processing:
 
     steps: tuple[Step, ...] = ()
     page: int | None = None
+    original_size: Size | None = None
     all_pages: bool = False
     second: Decimal | None = None
     background: str | None = None

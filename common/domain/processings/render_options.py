@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from common.domain.sources.optimizations import Optimizations
+from common.formats import Size
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,6 +21,7 @@ class RenderOptions:
         optimizations: How a still result may depart from the processing to be lighter, also in its format.
         keeps_credit: The result keeps the source's authors and copyright, as all do on a worker with KEEP_COPYRIGHT.
         reads_embedded: The result also has what the source says about itself.
+        original_size: The size that a TIFF's image was measured with. It decides whether the file is drawn as on paper.
     """
 
     cpu_seconds: float | None = None
@@ -27,6 +29,7 @@ class RenderOptions:
     optimizations: Optimizations = Optimizations.NONE
     keeps_credit: bool = False
     reads_embedded: bool = False
+    original_size: Size | None = None
 
 
 DEFAULT_OPTIONS = RenderOptions()

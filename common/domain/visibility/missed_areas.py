@@ -27,6 +27,21 @@ def check_areas(processing: Processing, kind: Format, size: Size) -> None:
         )
 
 
+def later_page_with_areas(processing: Processing) -> int | None:
+    """Returns the processing's page, if `check_areas` can't check its areas because that isn't the first."""
+    page = processing.page or 1
+    return page if page > 1 and Hidden.AREA in hidden_by(processing.steps) else None
+
+
+def check_page_areas(processing: Processing, kind: Format, page_size: Size) -> None:
+    """Does what `check_areas` does, for a later page whose size is known."""
+    try:
+        check_areas(replace(processing, page=None), kind, page_size)
+    except InvalidProcessing as error:
+        error.detail += f" This concerns page {processing.page}."
+        raise
+
+
 def without_missed_areas(processing: Processing, kind: Format, size: Size) -> Processing:
     """Returns steps that make the same picture, and pass `check_areas`. Raises InvalidProcessing."""
     missed = dict(_missed_areas(processing, kind, size))
@@ -35,7 +50,7 @@ def without_missed_areas(processing: Processing, kind: Format, size: Size) -> Pr
 
 def _missed_areas(processing: Processing, kind: Format, size: Size) -> Iterator[tuple[int, Size]]:
     """Yields the index of each step whose area misses the picture, with the picture's largest size there."""
-    is_size_known = (processing.page or 1) == 1  # only a worker learns the size of a later page
+    is_size_known = (processing.page or 1) == 1  # `check_page_areas` is for a later page
     if not is_size_known or Hidden.AREA not in hidden_by(processing.steps):
         return
     sizes = largest_sizes_after_steps(processing.applied_to(kind).steps, size)
@@ -49,8 +64,13 @@ def _missed_areas(processing: Processing, kind: Format, size: Size) -> Iterator[
 
 def check_new_areas(processing: Processing, image: Image) -> None:
     """Does what `check_areas` does for a stored image, unless one of its named renditions has these steps already."""
-    if Hidden.AREA not in hidden_by(processing.steps):
-        return
-    own = [text for rendition in image.named().values() for text in processings_of(rendition)]
-    if processing.canonical not in own:
+    if has_new_areas(processing, image):
         check_areas(processing, Format(image.content_type), (image.width, image.height))
+
+
+def has_new_areas(processing: Processing, image: Image) -> bool:
+    """Whether the processing hides an area, and none of the image's named renditions has these steps."""
+    if Hidden.AREA not in hidden_by(processing.steps):
+        return False
+    own = [text for rendition in image.named().values() for text in processings_of(rendition)]
+    return processing.canonical not in own

@@ -11,12 +11,12 @@ from common.domain.images.image import Priority
 from common.domain.images.rendition import Rendition
 from common.domain.images.upload_options import NAME, check_name, checked_priority
 from common.domain.processings.presets import names_preset
-from common.domain.visibility.missed_areas import check_new_areas
 from common.errors import InvalidParameter
 from common.resources import RenditionResource
 from gateway.auth import Caller, CallerOrReader
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
+from gateway.images.check_page_areas import check_sent_areas
 from gateway.images.delete_image import delete_rendition
 from gateway.images.fetch_content import content_of, find_rendition, processing_failed, reread_by_name, reread_rendition
 from gateway.images.put_rendition import put_rendition
@@ -74,7 +74,7 @@ one that failed is tried again.
     priority = checked_priority(body.priority, caller, settings.high_priority_role)
     steps = resolved(body.processing, settings) if "processing" in body.model_fields_set else None
     if steps is not None and not names_preset(body.processing):
-        check_new_areas(steps, image)
+        await check_sent_areas(gateway.ports, gateway.limits, caller.payer, steps, image)
     content = None
     async with gateway.limits.changes.slot(caller.payer):
         if body.remake:

@@ -76,7 +76,7 @@ class _Renderer(FakeRenderer):
             target.content = written.getvalue()
         return rendered
 
-    async def measure(self, source, owner, cpu_seconds, page=1):
+    async def measure(self, source, owner, cpu_seconds, page=1, original_size=None):
         return measure_page(_read(source), page)
 
 

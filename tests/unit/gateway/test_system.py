@@ -186,6 +186,7 @@ async def test_the_description_names_every_operation(world: World) -> None:
         "replace",
         "uncover",
         "respect_trash",
+        "original_size",
         "public_from",
         "public_until",
     }

@@ -20,7 +20,7 @@ from tests.support.by_path.sources import made, shown, signed
 PORTRAIT = Original(Format.PDF, (794, 1123))
 
 
-async def measure(_source, _owner, _seconds, page):
+async def measure(_source, _owner, _seconds, page, _size=None):
     if page == 4:
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, "Page 4 of the PDF is damaged.")
     width, height = {1: (794, 1123), 2: (1200, 600), 3: (19_200, 9600)}[page]

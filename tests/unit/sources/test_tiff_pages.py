@@ -9,7 +9,7 @@ from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
-from tests.support.api.gateway import slug
+from tests.support.api.gateway import ALICE, slug
 from tests.support.by_path.pdf_sources import office
 from tests.support.by_path.sources import made, shown, signed
 from tests.support.files.tiff_documents import THREE_PAGES, page, tiff_of
@@ -18,8 +18,9 @@ ONE_PAGE = tiff_of(page())
 FAX = "/s/shop/fax.tif"
 
 
-async def measure(source, _owner, _seconds, number=1):
-    width, height = read_header(source if isinstance(source, bytes) else source.read_bytes(), Limits(), number).size
+async def measure(source, _owner, _seconds, number, size):
+    content = source if isinstance(source, bytes) else source.read_bytes()
+    width, height = read_header(content, Limits(), number, size).size
     return Measured(width=width, height=height, pages=3)
 
 
@@ -66,3 +67,23 @@ async def test_what_the_first_rendition_hides_binds_every_page():
 
         expected = made(THREE_PAGES, "page:2|redact:10x10+5+5|format:png")
         assert await shown(world, "/s/shop/own.tif?page=2&fm=png") == expected
+
+
+@pytest.mark.parametrize(("number", "status"), [(3, 422), (2, 202)])
+async def test_an_area_is_checked_on_the_page_that_it_is_for(number, status):
+    async with with_fax() as world:
+        steps = f"page:{number}|redact:5x5+50+5"  # only the second page is wide enough
+        assert (await world.upload(THREE_PAGES, processing=steps)).status_code == status
+
+        image_id = await world.uploaded(content=THREE_PAGES, processing="none")
+        url = f"/api/v1/images/{image_id}/renditions/one"
+        assert (await world.http.put(url, headers=ALICE, json={"processing": steps})).status_code == status
+
+
+async def test_all_pages_with_the_same_area_hide_as_much_as_the_first():
+    async with with_fax() as world:
+        image = (await world.upload(THREE_PAGES, rendition="p=page:all|resize:50|redact:5x5+2+2")).json()
+        assert list(image["hiding_renditions"]) == ["p-1", "p-2", "p-3"]
+
+        refused = await world.upload(THREE_PAGES, rendition="p=page:all|redact:5x5+20+2")
+        assert "page 3" in refused.json()["detail"]

@@ -46,7 +46,7 @@ def decode(data: bytes, processing: Processing, limits: Limits) -> tuple[Header,
 
 def checked_header(data: bytes, processing: Processing, limits: Limits) -> Header:
     """Returns the header, if the picture and its result are within the limits."""
-    header = read_header(data, limits, processing.page or 1)
+    header = read_header(data, limits, processing.page or 1, processing.original_size)
     check_size(processing, header.kind, header.upright_size, header.frames, limits)
     return header
 

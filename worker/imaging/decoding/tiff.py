@@ -33,7 +33,7 @@ from worker.imaging.decoding.jpeg_drawing import check_whole_jpeg
 from worker.imaging.decoding.picture import Frame, divided, still, stored_resize
 from worker.imaging.decoding.tiff_channels import fields_as_gray, from_gray
 from worker.imaging.kernels import reduced
-from worker.imaging.steps.resampling import quickly_resampled
+from worker.imaging.steps.resampling import quickly_resampled, resampled
 
 # Turns off Pillow's limit, because common.formats checks the service's own.
 Image.MAX_IMAGE_PIXELS = None
@@ -62,7 +62,7 @@ _MAX_BLOCK = 8
 
 
 def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
-    """Decodes a TIFF.
+    """Decodes a TIFF's page, at its size on paper.
 
     `is_quick`: an opaque picture first shrinks by taking the means of blocks, which is a little less exact.
     """
@@ -78,6 +78,8 @@ def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_q
         ):
             image = _decoded(data, header, profile, is_deep=True)
     image = image or _decoded(data, header, profile, is_deep=False)
+    if header.size != header.grid:
+        image = resampled(image, header.size)
     if is_quick and image.mode in ("L", "RGB") and (plan := stored_resize(header, processing.leading_resize, 4)):
         part, target, factor = plan
         block = min(factor // 2, _MAX_BLOCK)
@@ -156,8 +158,8 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memor
     if header.compression == tiff.FAX_3:
         fields[tiff.FAX_3_OPTIONS] = (directory.number(tiff.FAX_3_OPTIONS, 0) & _HAS_TAGS,)
     fields |= {
-        tiff.WIDTH: header.size[:1],
-        tiff.HEIGHT: header.size[1:],
+        tiff.WIDTH: header.grid[:1],
+        tiff.HEIGHT: header.grid[1:],
         tiff.COMPRESSION: (header.compression,),
     }
     lengths = tuple(map(len, pieces))

@@ -30,7 +30,7 @@ def fields_as_gray(header: TiffHeader) -> dict[int, tuple[int, ...]]:
     return dict.fromkeys((tiff.SAMPLES, tiff.SAMPLE_FORMAT, tiff.EXTRA_SAMPLES, tiff.PREDICTOR), ()) | {
         tiff.PHOTOMETRIC: (tiff.BLACK_IS_ZERO,),
         tiff.BITS: (8,),
-        tiff.WIDTH: (header.row_bytes // header.piece[0] * header.size[0],),
+        tiff.WIDTH: (header.row_bytes // header.piece[0] * header.grid[0],),
         tiff.TILE_WIDTH: (header.row_bytes,) if header.is_tiled else (),
     }
 
@@ -45,8 +45,8 @@ def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None, *,
     extra = header.directory.number(tiff.SAMPLES, 1) - len(mode)
     kinds = (header.directory.numbers(tiff.EXTRA_SAMPLES, extra) or (tiff.ALPHA,)) if extra else ()
     alpha_at, alpha_kind = next(((at, kind) for at, kind in enumerate(kinds, len(mode)) if kind), (0, None))
-    colours = Image.new(mode, header.size)
-    alpha = Image.new("L", header.size)
+    colours = Image.new(mode, header.grid)
+    alpha = Image.new("L", header.grid)
     rows = max(1, _BYTES_AT_ONCE // gray.width)
     for top in range(0, gray.height, rows):
         samples = _samples(gray.crop((0, top, gray.width, min(top + rows, gray.height))), header)
@@ -70,7 +70,7 @@ def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None, *,
 def _samples(gray: Image.Image, header: TiffHeader) -> Any:
     """Returns an array of rows, columns and channels."""
     directory = header.directory
-    width = header.size[0]
+    width = header.grid[0]
     kind = f"u{directory.number(tiff.BITS) // 8}"
     samples = np.frombuffer(gray.tobytes(), directory.order + kind).astype(kind).reshape(gray.height, width, -1)
     if header.compression in _PREDICTED and directory.number(tiff.PREDICTOR, tiff.NO_PREDICTOR) == tiff.DIFFERENCES:

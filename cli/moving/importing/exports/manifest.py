@@ -19,6 +19,7 @@ from pydantic import AwareDatetime, BaseModel, ValidationError, model_validator
 from cli.messages import RequestFailed, WrongUsage
 from cli.moving.importing.entry import BadFile, Entry, ImportSource
 from cli.moving.importing.exports.exported_hiding import ExportedHiding
+from cli.moving.importing.exports.exported_size import ExportedSize
 from cli.moving.push.find_files import is_left_out
 from common.domain.images.window import Window
 from common.domain.visibility.hiding import hidden_by, hiding_steps, in_order
@@ -40,6 +41,7 @@ class Line(BaseModel):
 
     Attributes:
         path: The file's path within the export.
+        width, height: The size in which the image's areas are given. An export before 2.2 has none.
         embedded: What the original says about itself. An import doesn't send that, because the file is read again.
         renditions: The steps of the image's renditions, by name.
         hides: What each of them hides, in the API's words.
@@ -56,6 +58,8 @@ class Line(BaseModel):
     key: str | None
     filename: str
     sha256: str
+    width: int | None = None
+    height: int | None = None
     tags: tuple[str, ...] = ()
     metadata: dict[str, Any] = {}
     embedded: dict[str, Any] | None = None
@@ -236,5 +240,6 @@ def _entry_for(line: Line, twin_count: int) -> Entry:
         focus=line.focus,
         twin_count=twin_count,
         hiding=line.hiding,
+        size=ExportedSize(line.width, line.height) if line.rendition is None else None,
         window=Window(line.public_from, line.public_until),
     )

@@ -1,16 +1,26 @@
 """Gives an imported original those of its exported renditions that hide something, and finds out what is missing."""
 
+import asyncio
 from http import HTTPStatus
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from cli.moving.importing.entry import Entry
 from cli.moving.importing.exports.exported_hiding import ExportedHiding, fitted_steps
 from cli.moving.push.send_files import WAIT_SECONDS
+from common.domain.steps import Hidden
+from common.domain.visibility.hiding import hidden_by, hiding_steps
 from common.formats import Format, Size
 from image_processor_client import AsyncClient, Image, Refused
 
 
 async def restore_hiding(client: AsyncClient, entry: Entry, image: Image) -> list[str]:
     """Makes the further renditions that the image lacks. Returns a message for each thing that isn't hidden again."""
+    if _hides_area(entry.hiding) and await _has_other_size(client, entry, image):
+        return [
+            "It is stored here with another size than the exported image had, so that one's hidden areas don't fit. "
+            "Delete the image, and import it again."
+        ]
     hiding = _fitted(entry.hiding, image)
     problems = [await _problem_of_first(client, hiding, image)]
     for name, steps in hiding.further.items():
@@ -18,6 +28,24 @@ async def restore_hiding(client: AsyncClient, entry: Entry, image: Image) -> lis
     if not image["key"] and not entry.is_keyless:
         problems.append("It is stored without its key, because its path would show everything.")
     return [problem for problem in problems if problem]
+
+
+def _hides_area(hiding: ExportedHiding) -> bool:
+    processings = [*hiding.first.values(), *hiding.further.values()]
+    return any(Hidden.AREA in hidden_by(hiding_steps(processing)) for processing in processings)
+
+
+async def _has_other_size(client: AsyncClient, entry: Entry, image: Image) -> bool:
+    """Whether the image is a TIFF that was measured in another way than the exported one."""
+    kind, size = _kind_and_size(image)
+    if kind is not Format.TIFF or entry.size is None:
+        return False
+    if entry.size.stated:
+        return entry.size.stated != size
+    with TemporaryDirectory() as folder:
+        original = Path(folder) / "original"
+        await client.save(image["id"], original, original=True)
+        return await asyncio.to_thread(entry.size.to_keep, original) not in (None, size)
 
 
 def _fitted(hiding: ExportedHiding, image: Image) -> ExportedHiding:

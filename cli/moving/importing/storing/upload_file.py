@@ -1,6 +1,7 @@
 """Uploads a file that an import has fetched: as a new image, as a replacement, or to restore a lost original."""
 
 import asyncio
+import dataclasses
 from collections.abc import Mapping
 from http import HTTPStatus
 from pathlib import Path
@@ -15,7 +16,7 @@ from cli.moving.push.send_files import WAIT_SECONDS
 from common.domain.images.label_checks import checked_key, checked_metadata, checked_tags
 from common.domain.images.window import ALWAYS, Window
 from common.errors import TooLarge, UnsupportedMedia
-from common.formats import Limits
+from common.formats import Limits, Size
 from common.formats.check_upload import inspect
 from image_processor_client import AsyncClient, Image, ProcessingFailed, Refused
 
@@ -29,6 +30,10 @@ class Stored(NamedTuple):
     image: Image
     status: SuccessStatus
     warning: str = ""
+
+
+async def _size_to_keep(entry: Entry, file: Path) -> Size | None:
+    return await asyncio.to_thread(entry.size.to_keep, file) if entry.size else None
 
 
 class Uploader:
@@ -75,6 +80,7 @@ class Uploader:
         """Uploads the file of an image that has lost its original."""
         if entry.is_keyless:
             raise BadFile(f"The image {old['id']} has lost its original, and has no key. Delete it, and import again.")
+        entry = dataclasses.replace(entry, size=None)  # the old image keeps its own
         return Stored(await self._upload(entry, key, file, renditions={}, window=ALWAYS), "restored")
 
     async def _store_without_key(self, entry: Entry, file: Path, sha256: str) -> Stored:
@@ -101,7 +107,8 @@ class Uploader:
             header = await asyncio.to_thread(inspect, file, Limits(takes_large_jpegs=True, takes_large_animations=True))
         except UnsupportedMedia, TooLarge:
             return entry.hiding.upload_renditions  # only the service can measure a PDF or a video
-        return entry.hiding.fitted(header.kind, header.upright_size).upload_renditions
+        size = await _size_to_keep(entry, file) or header.upright_size
+        return entry.hiding.fitted(header.kind, size).upload_renditions
 
     async def _upload(
         self,
@@ -119,6 +126,7 @@ class Uploader:
         moment when the replacement takes over the key.
         """
         image_key = None if entry.is_keyless or key is None else checked_key(key)
+        size = await _size_to_keep(entry, file)
         try:
             return await self._client.upload(
                 file,
@@ -130,6 +138,7 @@ class Uploader:
                 replace=replace,
                 uncover=self._options.uncover,
                 respect_trash=not self._options.include_closed,
+                original_size=f"{size[0]}x{size[1]}" if size else None,
                 public_from=window.public_from,
                 public_until=window.public_until,
                 tags=None if replace else checked_tags([*self._options.tags, *entry.tags]),
