@@ -49,6 +49,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     rendering.pillows,
     rendering.renders,
     rendering.posters,
+    rendering.pages,
     rendering.large_photos,
     quality.bytes_,
     quality.crops,

@@ -187,6 +187,11 @@ the first
     )
     result: ImageResult | None
     renditions: dict[str, RenditionResource] = {}
+    omitted_pages: int = Field(
+        0,
+        exclude_if=not_,
+        description="only in lists and events: how many pages `renditions` leaves out; `links.self` has all of them",
+    )
     hides: list[Hidden] = Field([], description="what its renditions hide, and a picture that you publish should too")
     hiding_renditions: dict[str, str] = Field(
         {}, description="the names of the renditions that hide all of that, each with the steps for a link"

@@ -132,6 +132,7 @@ class Gateway:
             lambda row: settings.link(row.image_id, row.processing),
             settings.retention,
             settings.signing_keys,
+            settings.max_renditions,
         )
 
 

@@ -4,7 +4,7 @@ import asyncio
 import random
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from datetime import timedelta
 from functools import partial
 from itertools import count
@@ -31,6 +31,7 @@ from common.usecases.mark_store import check_store_at_start
 from worker.consume import BrokerOutage, consume
 from worker.jobs.claimer import Claimer
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
+from worker.jobs.document_files import DocumentFiles
 from worker.jobs.fitness import Fitness
 from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.policy import ProcessPolicy
@@ -200,20 +201,29 @@ class _Worker:
         ports = self._ports
         claimer = self._claimer
         policy = _process_policy(self._settings)
+        documents = DocumentFiles()
         runner = JobRunner(
-            ports, self._renderer, policy, claimer, marks=self._marks, tally=self._tally, recovery=self._recovery
+            ports,
+            self._renderer,
+            policy,
+            claimer,
+            marks=self._marks,
+            documents=documents,
+            tally=self._tally,
+            recovery=self._recovery,
         )
 
         log.info("worker started", processes=settings.worker_processes, capacity=claimer.prefetch)
-        await consume(
-            ports.messages,
-            runner,
-            outage,
-            self._fitness,
-            self._stop,
-            prefetch=claimer.prefetch,
-            shutdown_seconds=settings.shutdown_seconds,
-        )
+        with closing(documents):
+            await consume(
+                ports.messages,
+                runner,
+                outage,
+                self._fitness,
+                self._stop,
+                prefetch=claimer.prefetch,
+                shutdown_seconds=settings.shutdown_seconds,
+            )
 
     async def _serve_render_calls(self, health: FitnessWatcher) -> None:
         """Renders pictures for gateways that wait for them. Those have no job and no message."""
@@ -303,6 +313,7 @@ def delivery_policy(settings: Settings) -> DeliveryPolicy:
     return DeliveryPolicy(
         link_of=lambda row: settings.link(row.image_id, row.processing),
         link_keys=settings.signing_keys,
+        max_renditions=settings.max_renditions,
         retention=settings.retention,
     )
 

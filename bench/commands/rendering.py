@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from bench import beside_release, installed, many_accounts
+from bench import beside_release, document_pages, installed, many_accounts
 from bench import costs as each
 from bench import large_photos as phone_photos
 from bench import pillows as both_pillows
@@ -81,6 +81,16 @@ def posters(
     if not shutil.which("ffmpeg") or not find_spec("av"):
         raise typer.BadParameter("this needs ffmpeg on the PATH, and the extra video")
     video_frames.run(out, quick=quick)
+
+
+def pages(
+    count: Annotated[int, typer.Option(min=20, max=1000, help="pages of the long documents")] = 200,
+    out: Out = Path("bench-results"),
+) -> None:
+    """CPU time of every page of a PDF and of a fax, beside pdftoppm and vips."""
+    if not shutil.which("pdftoppm") or not shutil.which("vips"):
+        raise typer.BadParameter("this needs pdftoppm and vips on the PATH (Debian's poppler-utils and libvips-tools)")
+    document_pages.run(out, count)
 
 
 def costs(

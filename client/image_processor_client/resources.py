@@ -99,6 +99,8 @@ class Image(TypedDict):
 
     `hides` is what its renditions hide, and a picture that you publish should too. `hiding_renditions` names those that
     hide all of that, each with the steps for a link.
+
+    In lists and events, a long document has only the first page of each name, and `omitted_pages` counts the rest.
     """
 
     id: str
@@ -135,6 +137,7 @@ class Image(TypedDict):
     rendition: str | None
     result: Result | None
     renditions: dict[str, Rendition]
+    omitted_pages: NotRequired[int]
     hides: list[Hidden]
     hiding_renditions: dict[str, str]
     placeholder: Placeholder | None

@@ -101,6 +101,8 @@ export interface Image extends TicketImage {
   /** What its renditions hide, and a picture that you publish should too. */
   hides: Hidden[]
   /** The renditions that hide all of that, each with the steps for a link. */
+  /** Only in lists and events: how many pages of a long document `renditions` leaves out. */
+  omitted_pages?: number
   hiding_renditions: Record<string, string>
   /** Why it pauses before a retry, and until when. */
   delay: { code: string; reason: string; until: string } | null

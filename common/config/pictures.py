@@ -9,7 +9,7 @@ from functools import cached_property
 
 from pydantic import BaseModel, Field, ValidationInfo, field_validator
 
-from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING
+from common.domain.images.image import DEFAULT_MAX_RENDITIONS, DEFAULT_NAME, NO_PROCESSING
 from common.domain.images.page_names import DEFAULT_MAX_PAGES
 from common.domain.processings.presets import resolve
 from common.domain.processings.processing import DEFAULT, Processing, parse
@@ -47,7 +47,9 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
         ge=1,
         description="maximum bytes that an account may have stored, originals and results together; default: no limit",
     )
-    max_renditions: int = Field(100, ge=1, le=1000, description="maximum pictures that are made from one upload")
+    max_renditions: int = Field(
+        DEFAULT_MAX_RENDITIONS, ge=1, le=1000, description="maximum pictures that are made from one upload"
+    )
     max_pages: int = Field(
         DEFAULT_MAX_PAGES,
         ge=1,

@@ -18,7 +18,7 @@ async def announce(ports: Ports, job: Job, *, is_outdated: bool = False) -> Imag
     the change, it `is_outdated`, and the image is read again.
 
     When the cache is unavailable, readers see the old state until its entry expires, and waiting readers poll for
-    changes.
+    changes. They also do in the middle of a long document: see `_is_amid_document`.
     """
     # Renditions that only a link asked for aren't cached.
     image = None if job.rendition.asked_by is AskedBy.LINK else await _update_cache(ports, job, is_outdated=is_outdated)
@@ -70,6 +70,8 @@ async def notify(ports: Ports, image_id: UUID) -> None:
 async def _update_cache(ports: Ports, job: Job, *, is_outdated: bool) -> Image | None:
     known = None if is_outdated else job.image
     try:
+        if not is_outdated and await _is_amid_document(ports, job):
+            return None
         seen = known or await ports.images.get(job.image_id)
         if seen is not None:
             await ports.cache.put(seen)
@@ -78,3 +80,12 @@ async def _update_cache(ports: Ports, job: Job, *, is_outdated: bool) -> Image |
         log.debug("cache not updated", reason=error.reason)
         return None
     return seen
+
+
+async def _is_amid_document(ports: Ports, job: Job) -> bool:
+    """Whether many of the image's pages are still to come.
+
+    To read and cache the whole image after each page would take quadratic time. So only its first page and its last
+    few are cached at once. In between, the entry expires after a few seconds, and the next reader replaces it.
+    """
+    return job.is_of_document and not job.rendition.is_first and await ports.dispatch.has_many_unfinished(job)

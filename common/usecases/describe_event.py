@@ -9,7 +9,8 @@ from pydantic import BaseModel
 
 from common.domain.delivery.cache_tags import tags_of_digests
 from common.domain.events.event import NO_IMAGE, Event, EventType
-from common.domain.images.image import Retention
+from common.domain.images.image import DEFAULT_MAX_RENDITIONS, Retention
+from common.domain.images.omitted_pages import without_further_pages
 from common.domain.images.rendition import Rendition
 from common.ports import Ports
 from common.resources import Addresses, ImageResource, RenditionResource
@@ -31,17 +32,21 @@ async def describe_event(
     link_of: Callable[[Rendition], str],
     retention: Retention,
     link_keys: Sequence[bytes] = (),
+    max_renditions: int = DEFAULT_MAX_RENDITIONS,
 ) -> str:
     """Returns the event as JSON.
 
     What it says about the image is as it is now, so nothing is left of a deleted one but its id.
 
     `link_of`: returns the link by which anybody can see a rendition's result. `link_keys` make the cache tags of paths.
+    A document with more names than `max_renditions` is described `without_further_pages`.
     """
     if event.type is EventType.IMAGE_INVALIDATED:
         data = _invalidation(event, link_keys)
     else:
-        data = await _data(ports, event, lambda rendition: Addresses(None, link_of(rendition)), retention)
+        data = await _data(
+            ports, event, lambda rendition: Addresses(None, link_of(rendition)), retention, max_renditions
+        )
     return EventResource(id=event.id, type=event.type, timestamp=event.created_at, data=data).model_dump_json()
 
 
@@ -51,7 +56,11 @@ def _invalidation(event: Event, link_keys: Sequence[bytes]) -> dict[str, Any]:
 
 
 async def _data(
-    ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses], retention: Retention
+    ports: Ports,
+    event: Event,
+    addresses_of: Callable[[Rendition], Addresses],
+    retention: Retention,
+    max_renditions: int,
 ) -> dict[str, Any]:
     if event.type is EventType.TEST:
         return {}
@@ -60,7 +69,7 @@ async def _data(
     image = None if event.type is EventType.IMAGE_DELETED else await ports.images.get(event.image_id)
     if image is None:
         return {"id": str(event.image_id)}
-    resource = ImageResource.of(image, addresses_of, retention)
+    resource = ImageResource.of(without_further_pages(image, max_renditions), addresses_of, retention)
     return resource.model_dump(
         mode="json", by_alias=True, exclude={**_TEMPORARY, "renditions": {"__all__": _TEMPORARY}}
     )

@@ -44,6 +44,20 @@ async def publish(ports: Ports, job: Job, stale_after: timedelta, *, is_new_imag
         log.warning("publish left to the dispatcher", image_id=str(job.id), service=error.service, reason=error.reason)
 
 
+async def wake_workers(ports: Ports, job: Job) -> None:
+    """Sends two messages for a document's job that has a turn already.
+
+    A broker may give one back to the busy worker that sends it. With two, the document reaches ever more workers.
+    If they are lost, the dispatcher notices the waiting job.
+    """
+    try:
+        await _send_promptly(ports, job)
+        await _send_promptly(ports, job)
+    except Unavailable as error:
+        PUBLISH_DEFERRED.inc()
+        log.warning("publish left to the dispatcher", image_id=str(job.id), service=error.service, reason=error.reason)
+
+
 async def _send_promptly(ports: Ports, job: Job) -> None:
     """Publishes the message, or raises Unavailable after WAIT_SECONDS.
 

@@ -7,7 +7,7 @@ what was lost, so that the caller can have it made again.
 
 import hashlib
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import cast
 from uuid import UUID
@@ -15,6 +15,7 @@ from uuid import UUID
 from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image, Upload
+from common.domain.images.page_names import is_page
 from common.domain.images.rendition import FailureCode, Rendition
 from common.errors import (
     Archived,
@@ -26,6 +27,7 @@ from common.errors import (
     ResultLost,
     ResultNotReady,
     StoreFault,
+    Unavailable,
     Unreadable,
     VariantLost,
 )
@@ -113,6 +115,8 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
         rendition = image.named().get(name)
         return rendition is not None and rendition.status.is_final
 
+    if page := await _find_page(ports, principal, image_id, name):
+        return page
     image = await get_image(ports, principal, image_id, is_enough=is_final)
     rendition = image.named().get(name)
     if rendition is None:
@@ -120,6 +124,21 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
             "The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT."
         )
     return rendition
+
+
+async def _find_page(ports: Ports, principal: Principal, image_id: UUID, name: str) -> Rendition | None:
+    """Returns a document's page without reading its other pages, so that to fetch them all takes linear time.
+
+    Returns None if it takes the whole image to tell.
+    """
+    _, dash, number = name.rpartition("-")
+    if not (dash and number.isdigit()):
+        return None
+    with suppress(Unavailable):  # the cache may have the image
+        upload = await ports.images.upload(image_id)
+        if upload and principal.may_see(upload.owner) and is_page(name, upload.names.get(name, "")):
+            return await ports.renditions.rendition(image_id, upload.names[name])
+    return None
 
 
 async def reread_rendition(

@@ -125,21 +125,26 @@ async def wait_until_final[Awaited: (Image, Rendition)](
             with suppress(TimeoutError):
                 await asyncio.wait_for(notified.wait(), min(deadline - now(), POLL_SECONDS))
 
+            found_by = "woken" if notified.is_set() else "polled"
             # Thousands of clients may be waiting, so a poll asks the cache whether a read is worth it.
-            is_poll = not notified.is_set() and now() < deadline
-            if is_poll:
+            # So does the reader of a document, whom each of its pages wakes.
+            asks_cache = not notified.is_set() or _is_document(image)
+            notified.clear()
+            if asks_cache and now() < deadline:
                 cached_version = await _cached_version(ports, image_id)
                 if not _may_have_changed(cached_version, seen_version, seconds_since_read=now() - read_at):
                     continue
                 seen_version = cached_version or seen_version
 
-            found_by = "woken" if notified.is_set() else "polled"
-            notified.clear()
             image = await read()
             read_at = now()
 
     WAITS.labels(found_by if is_final(image) else "over").inc()
     return image
+
+
+def _is_document(awaited: Image | Rendition) -> bool:
+    return isinstance(awaited, Image) and (awaited.pages or 1) > 1
 
 
 async def _is_still_current(ports: Ports, image_id: UUID, known: Image | Rendition) -> bool:

@@ -26,14 +26,24 @@ class Page:
 
 
 async def list_images(
-    ports: Ports, principal: Principal, wanted: ListFilter, *, after: UUID | None, limit: int, after_taken: str = ""
+    ports: Ports,
+    principal: Principal,
+    wanted: ListFilter,
+    *,
+    after: UUID | None,
+    limit: int,
+    after_taken: str = "",
+    max_renditions: int | None = None,
 ) -> Page:
     """Lists the caller's own images.
 
     An admin can list everybody's, or one owner's. Raises Forbidden when anybody else names another owner.
+    With `max_renditions`, a document that has more names comes `without_further_pages`.
     """
     wanted = replace(wanted, owner=_listed_owner(principal, wanted.owner))
-    found = await ports.catalog.page(wanted, before=after, limit=limit + 1, before_taken=after_taken)
+    found = await ports.catalog.page(
+        wanted, before=after, limit=limit + 1, before_taken=after_taken, max_renditions=max_renditions
+    )
     items = found[:limit]
     # The store ends a page early if its images have very many renditions.
     goes_on = len(found) > limit or sum(image.rendition_count for image in found) >= PAGE_ROWS

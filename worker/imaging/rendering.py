@@ -96,7 +96,8 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
     """
     as_written = parse_for(processing_text, options)
     requested = as_written
-    source = _read_source(files, limits, is_quick=options.is_quick and requested.effort is not Effort.HIGH)
+    is_quick = options.is_quick and requested.effort is not Effort.HIGH
+    source = _read_source(files, limits, options.document_sha256, is_quick=is_quick)
 
     with damage_is_refused():
         requested = resolve_gamut(requested, source.data, limits)
@@ -122,9 +123,9 @@ def read_embedded(files: Files, _processing_text: str, _limits: Limits, _options
     return Metadata.read(data, kind).embedded() if kind else Embedded()
 
 
-def _read_source(files: Files, limits: Limits, *, is_quick: bool) -> _Source:
+def _read_source(files: Files, limits: Limits, document_sha256: str, *, is_quick: bool) -> _Source:
     """Reads the source, and frees the pixels that this process may still keep of another file."""
-    data = files.read_source()
+    data = files.last.source(document_sha256, files.read_source) if files.last else files.read_source()
     if files.last:
         files.last.forget_unless(data)
     return _Source(files, data, limits, is_quick)

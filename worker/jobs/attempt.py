@@ -106,12 +106,16 @@ class Attempt:
         original = await files.source(job)
         steps = parse(job.task.processing)
         watermarks = [await files.mark(job, mark_id, new_path) for mark_id in steps.marks]
-        options = RenderOptions(reads_embedded=job.reads_embedded, original_size=job.original.size_to_keep)
+        document_sha256 = job.original.sha256 if job.is_of_document else ""
+        options = RenderOptions(
+            reads_embedded=job.reads_embedded, original_size=job.original.size_to_keep, document_sha256=document_sha256
+        )
 
         with stage("render"):
             async with self._worker.held.process(self._image.claim, job):
                 # A large file often has a large result, which then needn't pass through memory.
-                target = new_path() if isinstance(original, Path) else ResultBuffer(new_path)
+                is_large = isinstance(original, Path) and not job.is_of_document
+                target = new_path() if is_large else ResultBuffer(new_path)
                 await files.share(renderer, job)  # decodes once for all of the image's jobs
                 rendered = await renderer.render(
                     original, target, steps, job.owner, watermarks, files.shared, options=options

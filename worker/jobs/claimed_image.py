@@ -1,6 +1,7 @@
 """The jobs of one image that a worker has claimed together, so that it fetches the original only once.
 
 The image has the worker for a time slice. After that, its remaining jobs are released if other lanes are waiting.
+Of a document, a worker claims only a few pages at a time, and offers the next ones to all workers.
 """
 
 import asyncio
@@ -17,8 +18,7 @@ from common.errors import InvalidProcessing, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.announce import announce
-from common.usecases.fetch_file import MarkFiles
-from common.usecases.publish_job import publish
+from common.usecases.publish_job import publish, wake_workers
 from worker.jobs.claim import Claim, now
 from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.leases import renewing_leases
@@ -37,17 +37,18 @@ class ClaimedImage:
         completing: Makes the jobs complete one by one, because each locks the image.
     """
 
-    def __init__(self, ports: Ports, policy: ProcessPolicy, held: HeldJobs, claim: Claim, marks: MarkFiles) -> None:
+    def __init__(self, ports: Ports, policy: ProcessPolicy, held: HeldJobs, claim: Claim, files: SourceFiles) -> None:
         self._ports = ports
         self._policy = policy
         self._held = held
         self.claim = claim
-        self.files = SourceFiles(ports, marks)
+        self.files = files
         self.completing = asyncio.Lock()
 
         self._unbegun = [claim.job]
         self._attempts: list[asyncio.Task[None]] = []
         self._must_claim_others = claim.job.has_others and not claim.job.is_quarantined
+        self._must_offer_next_page = claim.job.is_of_document
         self._slice_ends_at: float | None = None
         self._has_given_up = False
 
@@ -83,6 +84,7 @@ class ClaimedImage:
         # An outage may have kept the first call from claiming them.
         if await self._claim_others():
             await self._announce(self._unbegun)
+        await self._offer_next_page()
         if not self._unbegun:
             return None
 
@@ -103,7 +105,8 @@ class ClaimedImage:
     async def _first_job(self) -> Job:
         """Claims the image's other jobs, and starts its time slice."""
         await self._claim_others()
-        if len(self._unbegun) > 1:
+        await self._offer_next_page()
+        if len(self._unbegun) > 1 and not self.claim.job.is_of_document:  # pages share no pixels
             # A later version's step can't be parsed. That rendition's own attempt reports it.
             with suppress(InvalidProcessing):
                 self.files.unshared = [processing.parse(job.task.processing) for job in self._unbegun]
@@ -130,6 +133,20 @@ class ClaimedImage:
             others, key=lambda job: (job.rendition.asked_by is AskedBy.LINK, self._is_abandoned(job))
         )
         return others
+
+    async def _offer_next_page(self) -> None:
+        """Lets any worker claim the document's pages that this one has left, once it has claimed its own."""
+        if not self._must_offer_next_page or self._must_claim_others:
+            return
+        try:
+            offered = await self._ports.dispatch.offer_next_page(self.claim.job.image_id, self._policy.stale_after)
+        except Unavailable as error:
+            log.warning("next pages not offered", service=error.service, reason=error.reason)
+            return
+        self._must_offer_next_page = False
+        if offered:
+            # In the background, so that a slow broker doesn't keep the render process idle.
+            self._attempts.append(asyncio.create_task(wake_workers(self._ports, offered)))
 
     def _fits_time_slice(self, job: Job, slice_ends_at: float) -> bool:
         """Returns whether the job may run even if other lanes wait."""

@@ -78,7 +78,10 @@ async def _announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
 
     await announce_images(ports, ended.affected)
     image = await announce(ports, ended.job)
-    if ended.job.has_others and (image is None or has_waiting_remake(image)):
+    # A document's last pages return the image, so the others needn't search it for remakes.
+    is_page = ended.job.is_of_document and not ended.job.lane.is_linked
+    may_have_waiting_remake = has_waiting_remake(image) if image else not is_page
+    if ended.job.has_others and may_have_waiting_remake:
         await resume_remakes(ports, ended.job.image_id)
 
 

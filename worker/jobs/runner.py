@@ -24,9 +24,11 @@ from worker.jobs.claim import Claim
 from worker.jobs.claimed_image import ClaimedImage
 from worker.jobs.claimer import Claimer
 from worker.jobs.completions import Completions
+from worker.jobs.document_files import DocumentFiles
 from worker.jobs.end_attempt import ErrorRecorder
 from worker.jobs.policy import ProcessPolicy
 from worker.jobs.resume_jobs import Recovery
+from worker.jobs.source_files import SourceFiles
 
 
 class JobRunner:
@@ -47,6 +49,7 @@ class JobRunner:
         claimer: Claimer,
         *,
         marks: MarkFiles,
+        documents: DocumentFiles,
         tally: Tally,
         recovery: Recovery,
     ) -> None:
@@ -54,6 +57,7 @@ class JobRunner:
         self._policy = policy
         self._claimer = claimer
         self._marks = marks
+        self._documents = documents
         errors = ErrorRecorder(ports, policy, tally, recovery, claimer.fitness)
         self._parts = WorkerParts(
             ports=ports, renderer=renderer, policy=policy, held=claimer.held, tally=tally, errors=errors
@@ -85,7 +89,9 @@ class JobRunner:
     async def _process_image(self, claim: Claim, message: JobMessage | None, completions: Completions) -> None:
         try:
             with _logging_about(claim.job, message):
-                image = ClaimedImage(self._ports, self._policy, self._claimer.held, claim, self._marks)
+                shared = self._documents.using(claim.job.original.raw_object) if claim.job.is_of_document else None
+                files = SourceFiles(self._ports, self._marks, shared)
+                image = ClaimedImage(self._ports, self._policy, self._claimer.held, claim, files)
                 async with image.holding():
                     while job := await image.next_job():
                         await Attempt(self._parts, image, job, completions).run_until_rendered()

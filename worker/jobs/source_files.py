@@ -1,7 +1,7 @@
 """The files that the renditions of a claimed image share: its original, its decoded pixels, and watermarks."""
 
 import asyncio
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack, closing
 from pathlib import Path
 from typing import BinaryIO
 from uuid import UUID
@@ -9,10 +9,10 @@ from uuid import UUID
 from common.domain.jobs.job import Job
 from common.domain.jobs.turn_cost import TIME_SLICE_SECONDS
 from common.domain.processings.processing import Processing
-from common.observability.telemetry import stage
 from common.ports import Ports
 from common.ports.renderer import Renderer
-from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, find_mark, mark_is_gone, temporary_paths
+from common.usecases.fetch_file import MarkFiles, NewPath, find_mark, mark_is_gone
+from worker.jobs.document_files import OriginalFile
 
 # Releasing an image's other renditions discards the decoded picture.
 # So the image's time slice lasts for this multiple of the time that decoding took.
@@ -27,12 +27,14 @@ class SourceFiles:
     A small file is returned as bytes. A large one is returned as a path in a temporary folder.
     """
 
-    def __init__(self, ports: Ports, marks: MarkFiles) -> None:
+    def __init__(
+        self, ports: Ports, marks: MarkFiles, shared: AbstractContextManager[OriginalFile] | None = None
+    ) -> None:
+        """`shared` lends the original, if other claims use it too."""
         self._ports = ports
         self._marks = marks
         self._closing = ExitStack()
-        self._path = self._closing.enter_context(temporary_paths())
-        self._source: Path | bytes | None = None
+        self._original = self._closing.enter_context(shared or closing(OriginalFile()))
         self.shared: BinaryIO | None = None
         """The pixels that the renderer has decoded once for all renditions."""
         self.unshared: list[Processing] = []
@@ -45,17 +47,13 @@ class SourceFiles:
 
     def close(self) -> None:
         self._closing.close()
-        self._source = None
 
     async def source(self, job: Job) -> Path | bytes:
         """Returns the image's original, which the first call fetches.
 
         Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded.
         """
-        if self._source is None:
-            with stage("fetch"):
-                self._source = await fetch_file(self._ports, job.original.raw_object, self._path)
-        return self._source
+        return await self._original.content(self._ports, job.original.raw_object)
 
     async def mark(self, job: Job, mark_id: UUID, new_path: NewPath) -> Path | bytes:
         """Returns the file of a watermark.

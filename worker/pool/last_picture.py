@@ -1,4 +1,4 @@
-"""The picture that a render process decoded last.
+"""The picture that a render process decoded last, and the document that it read last.
 
 worker/imaging/shared_decode.py decides which pictures are worth keeping.
 """
@@ -16,6 +16,17 @@ class LastPicture:
     def __init__(self) -> None:
         self._kept: tuple[bytes, bool, Any] | None = None
         self._is_used = False
+        self._document: tuple[str, bytes] | None = None
+
+    def source(self, document_sha256: str, read: Callable[[], bytes]) -> bytes:
+        """Returns a render's file. Calls `read`, unless the last render had a page of the same document."""
+        if self._document and self._document[0] == document_sha256:
+            return self._document[1]
+        self._document = None  # before there is another one
+        data = read()
+        if document_sha256:
+            self._document = (document_sha256, data)
+        return data
 
     def decoded[Picture](self, data: bytes, decode: Callable[[], Picture], *, is_p3: bool) -> Picture:
         """Returns the kept picture if it has this file and gamut, and otherwise calls `decode`.
@@ -29,7 +40,7 @@ class LastPicture:
         elif self._is_used:
             return decode()
         else:
-            self.forget()  # before there is another one
+            self._kept = None  # before there is another one
             picture = decode()
         self._kept = (data, is_p3, picture)
         self._is_used = True
@@ -38,12 +49,13 @@ class LastPicture:
     def end_render(self) -> None:
         """Forgets the picture unless the render has used it."""
         if not self._is_used:
-            self.forget()
+            self._kept = None
         self._is_used = False
 
     def forget_unless(self, data: bytes) -> None:
         if self._kept and self._kept[0] != data:
-            self.forget()
+            self._kept = None
 
     def forget(self) -> None:
         self._kept = None
+        self._document = None

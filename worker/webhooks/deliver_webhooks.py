@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 from standardwebhooks import Webhook as Signer
 
 from common.domain.events.webhook import DISABLE_AFTER, RESPONSE_TIMEOUT_SECONDS, Delivery, Webhook, pause_after
-from common.domain.images.image import Retention
+from common.domain.images.image import DEFAULT_MAX_RENDITIONS, Retention
 from common.domain.images.rendition import Rendition
 from common.errors import AddressRefused, NoResponse, Unavailable
 from common.observability.telemetry import WEBHOOK_DELIVERIES, log
@@ -44,13 +44,14 @@ GONE = 410
 class DeliveryPolicy:
     """How a worker delivers webhooks.
 
-    `link_of`, `link_keys`: see `describe_event`.
+    `link_of`, `link_keys`, `max_renditions`: see `describe_event`.
     `hold`: time after which a delivery is sent again because its worker has died.
     """
 
     link_of: Callable[[Rendition], str]
     link_keys: tuple[bytes, ...] = field(default=(), repr=False)
     retention: Retention = field(default_factory=Retention)
+    max_renditions: int = DEFAULT_MAX_RENDITIONS
     hold: timedelta = timedelta(seconds=4 * RESPONSE_TIMEOUT_SECONDS)
 
 
@@ -129,7 +130,12 @@ class Deliveries:
                 policy = self._policy
                 body = (
                     await describe_event(
-                        self._ports, delivery.event, policy.link_of, policy.retention, policy.link_keys
+                        self._ports,
+                        delivery.event,
+                        policy.link_of,
+                        policy.retention,
+                        policy.link_keys,
+                        policy.max_renditions,
                     )
                 ).encode()
             if len(body) > LARGE_BYTES:

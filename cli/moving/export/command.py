@@ -13,6 +13,7 @@ import typer
 
 from cli.api.api_client import Login
 from cli.api.session import exit_if_incomplete, logged_in, own_account
+from cli.api.whole_images import with_all_pages
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.destinations import Destination, has_file, open_destination, skipping_bad_name
@@ -133,7 +134,7 @@ async def _select_images(client: AsyncClient, catalog: Catalog, selection: Selec
     images = client.images(
         owner=selection.owner, tags=selection.tags, key_prefix=selection.key_prefix, order="oldest", earlier=False
     )
-    async for image in images:
+    async for image in with_all_pages(client, images):
         if image.get("is_copy"):  # A source's copy of a file can be fetched from the source's origin again.
             continue
         await _select(client, catalog, selection, _line_of(image, selection.rendition))

@@ -22,6 +22,7 @@ import typer
 
 from cli.api.api_client import Login
 from cli.api.session import check_steps, exit_if_incomplete, logged_in
+from cli.api.whole_images import with_all_pages
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.pictures.hide.check_links import find_old_pictures
 from cli.pictures.hide.edits import Edit, losses
@@ -191,7 +192,8 @@ async def _report_public_images(
     `kept_ids` are the earlier versions that the user has reviewed and chosen to keep. Those count as no problem.
     """
     same_file = {
-        image["id"]: image async for image in client.images(owner=original["owner"], sha256=original["sha256"])
+        image["id"]: image
+        async for image in with_all_pages(client, client.images(owner=original["owner"], sha256=original["sha256"]))
     }
     problems = []
     for version in versions:

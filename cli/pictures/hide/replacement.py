@@ -17,6 +17,7 @@ import secrets
 import shlex
 from itertools import islice
 
+from cli.api.whole_images import with_all_pages
 from cli.messages import RequestFailed, printable
 from cli.pictures.hide.edits import Edit
 from cli.pictures.hide.marks import MARK_START, hidden_ids, mark_for, marked_name
@@ -77,7 +78,9 @@ class Replacement:
         """Returns the usable uploads that earlier runs have made of this image, with any edit."""
         old_id = self._old["id"]
         uploads = []
-        async for image in self._client.images(owner=self._old["owner"], name=f"{MARK_START}{old_id}-"):
+        async for image in with_all_pages(
+            self._client, self._client.images(owner=self._old["owner"], name=f"{MARK_START}{old_id}-")
+        ):
             replaced_ids = hidden_ids(image["filename"])
             if replaced_ids and replaced_ids[-1] == old_id and self._can_take_over(image):
                 uploads.append(image)
@@ -162,7 +165,12 @@ class Replacement:
         """Returns the images that have lost this key."""
         if not key:
             return []
-        return [each async for each in self._client.images(owner=self._old["owner"], former_key=key, trashed=trashed)]
+        return [
+            each
+            async for each in with_all_pages(
+                self._client, self._client.images(owner=self._old["owner"], former_key=key, trashed=trashed)
+            )
+        ]
 
     async def trash(self, new: Image, chosen_ids: set[str]) -> Image:
         """Trashes the image and the chosen versions, but none that has become a current picture again.

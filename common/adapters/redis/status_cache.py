@@ -83,7 +83,7 @@ class RedisStatusCache:
 
 
 def _to_json(image: Image) -> bytes:
-    return to_json(IMAGE.dump_python(image, exclude={"key_state"}) | key_fields(image.key_state))
+    return to_json(IMAGE.dump_python(image, exclude={"key_state", "omitted_pages"}) | key_fields(image.key_state))
 
 
 def _from_json(image_json: bytes) -> Image:

@@ -28,6 +28,7 @@ RENDITION_BYTES = 8192
 # The rows of this many renditions don't count towards an owner's quota.
 FREE_RENDITIONS = 1000
 TRASH_DAYS = 30
+DEFAULT_MAX_RENDITIONS = 100
 
 
 class RawObject(NamedTuple):
@@ -219,6 +220,7 @@ class Image(Upload):
         version: Grows with each change that readers can see. It is `own_version` plus the renditions' versions.
         deleted: Readers don't find a deleted image.
         is_abridged: The names and further renditions are left out. See `abridged`.
+        omitted_pages: How many names of pages are left out, as in a list. See omitted_pages.py.
         delay: The pause that ends first, among the unfinished renditions.
     """
 
@@ -232,6 +234,7 @@ class Image(Upload):
     version: int
     deleted: bool = False
     is_abridged: bool = False
+    omitted_pages: int = 0
     delay: Delay | None = field(default=None, compare=False)
 
     @classmethod

@@ -23,6 +23,8 @@ CRASHES_BEFORE_QUARANTINE = 2
 # has to remove, so endless quick retries would make the deletion slow.
 THROTTLED_FROM_FENCE = 50
 THROTTLED_FOR = timedelta(minutes=1)
+# A worker claims so many of a document's jobs at once, and leaves the next ones to any worker.
+PAGES_PER_CLAIM = 8
 LEASE_ENDED = Cause(DelayCode.WORKER_LOST, "The worker died or lost its connection while it processed the image.")
 FILE_DENIED = (
     "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
@@ -153,6 +155,11 @@ class Job[Known: Original = Original]:
         """Whether its render also reads what the file says about itself. Only an image's first job does."""
         is_read = isinstance(self.original, Upload) and self.original.embedded is not None
         return self.id == self.image_id and not is_read
+
+    @property
+    def is_of_document(self) -> bool:
+        """Whether it is one of several jobs of a file with several pages. Such an image may have a thousand."""
+        return self.has_others and (self.original.pages or 1) > 1
 
     @property
     def has_outcome(self) -> bool:

@@ -22,6 +22,7 @@ class RenderOptions:
         keeps_credit: The result keeps the source's authors and copyright, as all do on a worker with KEEP_COPYRIGHT.
         reads_embedded: The result also has what the source says about itself.
         original_size: The size that a TIFF's image was measured with. It decides whether the file is drawn as on paper.
+        document_sha256: The source's hash, if more of its pages will follow. The render process then keeps the file.
     """
 
     cpu_seconds: float | None = None
@@ -30,6 +31,7 @@ class RenderOptions:
     keeps_credit: bool = False
     reads_embedded: bool = False
     original_size: Size | None = None
+    document_sha256: str = ""
 
 
 DEFAULT_OPTIONS = RenderOptions()

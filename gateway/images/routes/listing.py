@@ -202,7 +202,15 @@ async def list_page(
         query.append(f"taken {order} {taken_from} {taken_until}")
     after, after_taken = (None, "") if cursor is None else image_in(cursor, *query)
     async with gateway.limits.searches.slot(caller.payer):
-        page = await list_images(gateway.ports, caller, wanted, after=after, limit=limit, after_taken=after_taken)
+        page = await list_images(
+            gateway.ports,
+            caller,
+            wanted,
+            after=after,
+            limit=limit,
+            after_taken=after_taken,
+            max_renditions=gateway.settings.max_renditions,
+        )
         # Within the slot, because a page can take megabytes of memory.
         items = []
         for image in page.items:

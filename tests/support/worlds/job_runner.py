@@ -1,11 +1,12 @@
 """Puts together the parts that run a job."""
 
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 
 from common.domain.jobs.report import Tally
 from common.usecases.fetch_file import MarkFiles
 from worker.consume import BrokerOutage, consume
 from worker.jobs.claimer import Claimer
+from worker.jobs.document_files import DocumentFiles
 from worker.jobs.fitness import Fitness
 from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.resume_jobs import Recovery
@@ -18,12 +19,20 @@ def new_claimer(processes):
 
 
 async def process_job(ports, renderer, policy, message, claimer, *, tally=None, recovery=None):
-    runner = JobRunner(
-        ports, renderer, policy, claimer, marks=MarkFiles(), tally=tally or Tally(), recovery=recovery or Recovery()
-    )
-    async with runner.claim(message) as claims:
-        if claims:
-            await runner.process(claims, message)
+    with closing(DocumentFiles()) as documents:
+        runner = JobRunner(
+            ports,
+            renderer,
+            policy,
+            claimer,
+            marks=MarkFiles(),
+            documents=documents,
+            tally=tally or Tally(),
+            recovery=recovery or Recovery(),
+        )
+        async with runner.claim(message) as claims:
+            if claims:
+                await runner.process(claims, message)
 
 
 class ScriptedRunner:

@@ -718,6 +718,8 @@ APART |= {"blobs.deletion_hold", "blobs.renew_sign"}
 APART |= {"ownership.instance", "ownership.sign_record", "ownership.replace_sign_record"}
 # tests/chaos/test_process_faults.py kills workers before and after this.
 APART |= {"jobs.complete_batch"}
+# See tests/unit/jobs/test_documents.py.
+APART |= {"dispatch.offer_next_page", "dispatch.has_many_unfinished"}
 
 
 def test_no_call_is_forgotten() -> None:

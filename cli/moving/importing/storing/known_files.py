@@ -5,6 +5,7 @@ A file isn't fetched if its checksum or its fingerprint is still that of its old
 
 from http import HTTPStatus
 
+from cli.api.whole_images import with_all_pages
 from cli.moving.importing.entry import DownloadFailed, Entry, ImportSource, SilentHost
 from cli.moving.importing.options import ImportOptions
 from cli.moving.importing.storing.fingerprints import Comparison, Fingerprints
@@ -71,7 +72,7 @@ class KnownFiles:
 
     async def _is_earlier_version(self, key: str, sha256: str) -> bool:
         """Returns whether this file had the key, until the owner replaced it."""
-        async for image in self._client.images(owner=self._owner, sha256=sha256):
+        async for image in with_all_pages(self._client, self._client.images(owner=self._owner, sha256=sha256)):
             if image["former_key"] == key:
                 return True
         return False

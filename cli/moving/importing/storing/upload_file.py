@@ -7,6 +7,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Literal, NamedTuple
 
+from cli.api.whole_images import with_all_pages
 from cli.moving.importing.entry import BadFile, Entry, Removed
 from cli.moving.importing.options import ImportOptions
 from cli.moving.importing.storing.stored_images import StoredImages
@@ -92,7 +93,7 @@ class Uploader:
 
     async def _stored_without_key(self, entry: Entry, sha256: str) -> Image | None:
         """Returns the image that an earlier run's `_store_without_key` has made of this entry."""
-        async for image in self._client.images(owner=self._owner, sha256=sha256):
+        async for image in with_all_pages(self._client, self._client.images(owner=self._owner, sha256=sha256)):
             never_had_key = not (image["key"] or image["former_key"] or image["replaces"] or image["is_copy"])
             has_labels = image["filename"] == entry.filename and image["metadata"] == entry.metadata
             if never_had_key and has_labels and set(entry.tags) <= set(image["tags"]):
@@ -160,7 +161,9 @@ class Uploader:
 
     async def _waiting_replacement(self, old: Image, sha256: str) -> Image | None:
         """Returns the replacement that an interrupted run has left waiting. Deletes replacements that have failed."""
-        uploads = [image async for image in self._client.images(owner=self._owner, sha256=sha256)]
+        uploads = [
+            image async for image in with_all_pages(self._client, self._client.images(owner=self._owner, sha256=sha256))
+        ]
         waiting = None
         for image in uploads:
             if image["replaces"] != old["id"] or image["status"] == "completed":

@@ -179,9 +179,9 @@ def _claimed_columns(db: Database) -> dict[str, Any]:
     }
 
 
-def claiming_others(db: Database) -> Update:
-    """Claims the jobs of OF_IMAGE, except JOB_ID."""
-    others = lock_claimable(db, _C.id != JOB_ID)
+def claiming_others(db: Database, at_most: int | None = None) -> Update:
+    """Claims the jobs of OF_IMAGE, except JOB_ID. With `at_most`, it claims the oldest."""
+    others = lock_claimable(db, _C.id != JOB_ID, at_most=at_most)
     return update(RENDITIONS).where(is_one_of(db, select(others.c.id))).values(_claimed_columns(db))
 
 

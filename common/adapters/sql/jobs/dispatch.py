@@ -21,6 +21,7 @@ from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.tables import DELETIONS, RENDITIONS
 from common.adapters.sql.index_order import InIndexOrder, unindexed
 from common.adapters.sql.jobs import scheduler
+from common.adapters.sql.jobs.documents import giving_turn, selecting_next_page, selecting_unfinished
 from common.adapters.sql.jobs.job_change import JobChange, change_jobs
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.states import (
@@ -44,9 +45,11 @@ from common.adapters.sql.jobs.states import (
 )
 from common.domain.images.rendition import AskedBy, DelayCode
 from common.domain.jobs.job import Job, JobState
-from common.ports.store_slots import SlottedStore, changes, searches
+from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _C = RENDITIONS.c
+# See `has_many_unfinished`.
+MANY_UNFINISHED = 4
 _IN_ORDER = InIndexOrder(RENDITIONS)
 
 
@@ -74,8 +77,31 @@ class DispatchStore(SlottedStore):
         if queued is not None and queued.has_others and not queued.is_quarantined:
             is_linked = queued.rendition.asked_by is AskedBy.LINK
             group = {"job_id": queued.id, "of_image": queued.image_id, "is_linked": is_linked}
-            await self._db.rows(self._marking_others, group | {"due_in": self._db.due_in(due_in)})
+            marking = self._marking_other_pages if queued.is_of_document else self._marking_others
+            await self._db.rows(marking, group | {"due_in": self._db.due_in(due_in)})
         return queued
+
+    @changes
+    async def offer_next_page(self, image_id: UUID, due_in: timedelta) -> Job | None:
+        """Gives a turn to the next of a document's waiting jobs, and returns it. The caller sends its message.
+
+        Returns None if no job waits, or if one has a turn already.
+        """
+        image = {"of_image": image_id}
+        while found := await self._db.rows(self._selecting_next_page, image):
+            [row] = found
+            if row["turn"] is not None:
+                break
+            chosen = {"job_id": row["id"], "of_lane": row["account"], "due_in": self._db.due_in(due_in)}
+            if offered := await self._giving_turn.jobs(image | chosen):
+                return offered[0]
+        return None
+
+    @reads
+    async def has_many_unfinished(self, job: Job) -> bool:
+        """Whether MANY_UNFINISHED renditions of the job's image, asked for in the same way, have no outcome yet."""
+        parameters = {"of_image": job.image_id, "of_requester": job.rendition.asked_by.value}
+        return len(await self._db.rows(self._selecting_unfinished, parameters)) == MANY_UNFINISHED
 
     @changes
     async def mark_published(self, image_id: UUID, due_in: timedelta) -> None:
@@ -210,9 +236,29 @@ class DispatchStore(SlottedStore):
         return JobChange(self._db, marking.values(**queued_columns(self._db, self._db.due()), turn=turn))
 
     @cached_property
+    def _selecting_next_page(self) -> PreparedStatement:
+        return self._db.prepared(selecting_next_page(self._db))
+
+    @cached_property
+    def _giving_turn(self) -> JobChange:
+        return JobChange(self._db, giving_turn(self._db))
+
+    @cached_property
+    def _selecting_unfinished(self) -> PreparedStatement:
+        return self._db.prepared(selecting_unfinished(MANY_UNFINISHED))
+
+    @cached_property
     def _marking_others(self) -> PreparedStatement:
+        return self._marking_group()
+
+    @cached_property
+    def _marking_other_pages(self) -> PreparedStatement:
+        """Leaves QUEUED jobs as they are, so that a page's message doesn't write all rows of its document."""
+        return self._marking_group(unindexed((_C.id == JOB_ID) | ~is_in(JobState.QUEUED)))
+
+    def _marking_group(self, *conditions: ColumnElement[bool]) -> PreparedStatement:
         """Marks as QUEUED the image's other jobs that share the message of JOB_ID."""
-        claimable = lock_claimable(self._db)
+        claimable = lock_claimable(self._db, *conditions)
         # If a worker has claimed that job meanwhile, its message is used up, and the others need their own.
         has_message = claimable.c.state.in_([JobState.QUEUED.value, JobState.OFFERED.value])
         is_message_unused = select(claimable.c.id).where(claimable.c.id == JOB_ID, has_message).exists()

@@ -129,7 +129,7 @@ def fenced(job_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) 
     return update(RENDITIONS).where(_C.id == job_id, _C.fence == fence, unindexed(NEEDS_WORKER))
 
 
-def lock_claimable(db: Database, *conditions: ColumnElement[bool]) -> CTE:
+def lock_claimable(db: Database, *conditions: ColumnElement[bool], at_most: int | None = None) -> CTE:
     """Locks those renditions of OF_IMAGE that a worker may claim together.
 
     Waits for whoever else has locked them. A worker is often as fast as the gateway that marks them as queued, and to
@@ -140,6 +140,8 @@ def lock_claimable(db: Database, *conditions: ColumnElement[bool]) -> CTE:
     if db.is_postgres:
         # SQLite locks the whole database.
         rows = rows.order_by(*UPLOAD_FIRST).with_for_update()
+    if at_most is not None:
+        rows = rows.order_by(None).order_by(*UPLOAD_FIRST).limit(literal_column(str(at_most)))
     return rows.cte("waiting")
 
 

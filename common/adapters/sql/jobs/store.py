@@ -31,7 +31,7 @@ from common.adapters.sql.jobs.states import (
 )
 from common.domain.images.rendition import Cause, Failure, Result
 from common.domain.jobs.completion import Completion, EndedJob
-from common.domain.jobs.job import Job, Lane
+from common.domain.jobs.job import PAGES_PER_CLAIM, Job, Lane
 from common.ports.store_slots import SlottedStore, changes, reads
 
 
@@ -52,6 +52,7 @@ class JobStore(SlottedStore):
         # These run for every image. They are built once, because building them takes longer than executing them.
         self._claiming = JobChange(db, claiming(db))
         self._claiming_others = JobChange(db, claiming_others(db))
+        self._claiming_pages = JobChange(db, claiming_others(db, at_most=PAGES_PER_CLAIM - 1))
         self._next_lanes = db.prepared(scheduler.next_lanes())
         self._next_claim = cache(partial(NextClaim, db))
         self._completing = cache(lambda size: JobChange(db, completing_batch(db, size)))
@@ -72,10 +73,12 @@ class JobStore(SlottedStore):
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         """Claims the upload's other renditions that wait, for the worker that has claimed `job`.
 
-        Leaves out quarantined ones.
+        Leaves out quarantined ones. Of a document, the worker then has at most PAGES_PER_CLAIM, and must call
+        `DispatchStore.offer_next_page` for the rest.
         """
         parameters = {"job_id": job.id, "of_image": job.image_id, "due_in": self._db.due_in(lease)}
-        return await self._claiming_others.jobs(parameters)
+        change = self._claiming_pages if job.is_of_document else self._claiming_others
+        return await change.jobs(parameters)
 
     @changes
     async def claim_batch(

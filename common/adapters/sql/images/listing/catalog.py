@@ -28,6 +28,7 @@ from common.adapters.sql.images.listing.folders import (
     ids_in_folder,
     matches,
 )
+from common.adapters.sql.images.listing.long_documents import read_long_document
 from common.adapters.sql.images.listing.outside_window import ids_outside_window, is_outside_window
 from common.adapters.sql.images.listing.paging import Paging, written_out
 from common.adapters.sql.images.listing.rare_images import NEXT_IMAGES, are_few, is_among, rare_ids
@@ -85,7 +86,13 @@ class Catalog(SlottedStore):
 
     @searches
     async def page(
-        self, wanted: ListFilter, *, before: UUID | None, limit: int, before_taken: str = ""
+        self,
+        wanted: ListFilter,
+        *,
+        before: UUID | None,
+        limit: int,
+        before_taken: str = "",
+        max_renditions: int | None = None,
     ) -> Sequence[Image]:
         """Returns up to `limit` uploads that follow `before` in the list, or its first ones.
 
@@ -93,6 +100,8 @@ class Catalog(SlottedStore):
 
         If they have PAGE_ROWS renditions together or more, it may return fewer. One that is deleted meanwhile may be
         there with `deleted` set, and without its further renditions.
+
+        With `max_renditions`, a document that has more names is returned `without_further_pages`.
         """
         # Jobs whose messages are published must be listed as `queued`, so those pending writes go first.
         await self._published.flush()
@@ -111,7 +120,7 @@ class Catalog(SlottedStore):
                 rows = await self._find_by_taken(connection, search, before_taken)
             else:
                 rows = await self._find(connection, search)
-            return await _with_renditions(connection, rows)
+            return await _with_renditions(connection, rows, max_renditions)
 
     @searches
     async def folders(
@@ -477,12 +486,17 @@ def _has_one_of(tags: list[str]) -> ColumnElement[bool]:
     return exists().where(_ITS_TAGS.c.tag.in_(tags), _ITS_TAGS.c.image_id == _C.id)
 
 
-async def _with_renditions(connection: AsyncConnection, rows: Sequence[Row]) -> list[Image]:
+async def _with_renditions(connection: AsyncConnection, rows: Sequence[Row], max_renditions: int | None) -> list[Image]:
     """Returns the images of these rows, and stops early once they have PAGE_ROWS renditions."""
     images: list[Image] = []
     rendition_count = 0
     for batch in _batches(rows):
-        by_id = {image.id: image for image in await whole_images(connection, batch)}
+        by_id: dict[UUID, Image] = {}
+        for row in batch:
+            if max_renditions and (document := await read_long_document(connection, row, max_renditions)):
+                by_id[document.id] = document
+        others = [row for row in batch if row["id"] not in by_id]
+        by_id |= {image.id: image for image in await whole_images(connection, others)}
         for row in batch:
             # An image that was deleted just now keeps its place, because a short page would be taken for the last one.
             image = by_id.get(row["id"]) or replace(to_image(row, []), deleted=True)
