@@ -4,6 +4,7 @@ Names and types are part of the contract.
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime
 from operator import not_
 from typing import Annotated, Any, NamedTuple, Self
@@ -12,9 +13,9 @@ from uuid import UUID
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
 from common.domain.images.focus_followers import focus_steps
-from common.domain.images.image import Image, Priority, Retention, Upload
+from common.domain.images.image import Image, Priority, Retention, Upload, first_failure
 from common.domain.images.key_state import key_fields
-from common.domain.images.page_names import page_in
+from common.domain.images.page_names import for_all_pages, page_in
 from common.domain.images.rendition import Delay, FailureCode, ImageStatus, Rendition
 from common.domain.steps import Hidden
 from common.domain.visibility.bound_by_names import borrowed_placeholder
@@ -87,6 +88,33 @@ class RenditionResource(BaseModel):
         None, validation_alias="remake_failure", description="why the last remake has failed"
     )
     links: RenditionLinks = Field(default_factory=lambda: RenditionLinks(self_=""))
+    page_names: list[str] = Field(
+        [], exclude_if=not_, description="only for a name with `page:all`: the renditions of its pages, in order"
+    )
+
+    @classmethod
+    def of_pages(cls, image: Image, name: str, pages: list[str]) -> Self:
+        """Describes a name's pages taken together. They have no `result` in common."""
+        named = image.named()
+        renditions = [named[page] for page in pages]
+        status = ImageStatus.of_all(each.status for each in renditions)
+        failed_remakes = [replace(each, failure=each.remake_failure) for each in renditions if each.remake_failure]
+        is_content_remade = (
+            image.first is not None and image.first.is_remaking(pages[0]) and image.first.awaits_new_steps
+        )
+        values = {
+            "status": status,
+            "processing": for_all_pages(renditions[0].processing),
+            "hides": in_order(frozenset(hidden for each in renditions for hidden in rendition_hides(each))),
+            "attempts": max(each.attempts for each in renditions),
+            "failure": first_failure(renditions, image.names) if status is ImageStatus.FAILED else None,
+            "result": None,
+            "remaking": is_content_remade or any(named[page].is_remaking(page) for page in pages),
+            "remake_failure": first_failure(failed_remakes, image.names),
+            "links": RenditionLinks(self_=f"{IMAGES}/{image.id}/renditions/{name}"),
+            "page_names": pages,
+        }
+        return cls.model_validate(values, from_attributes=True)
 
     @classmethod
     def of(cls, upload: Upload, rendition: Rendition, name: str, addresses_of: AddressesOf) -> Self:

@@ -18,7 +18,10 @@ from uuid import UUID
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
 from common.domain.images.freeing import is_within_limits
-from common.domain.images.image_edit import delete_name
+from common.domain.images.image import Image
+from common.domain.images.image_edit import ImageEdit, delete_name
+from common.domain.images.page_edits import edit_each_page
+from common.domain.images.page_names import pages_of
 from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, NoSuchRendition, PreconditionFailed
 from common.observability.telemetry import log
@@ -82,6 +85,8 @@ async def delete_rendition(
 ) -> None:
     """Deletes a rendition's name, and its picture if nothing else needs that.
 
+    A name that stands for pages deletes all of them, or none.
+
     A worker removes the object a few seconds later.
     The caller has checked who may see the image.
 
@@ -94,16 +99,31 @@ async def delete_rendition(
         raise ImageNotFound
     if image.is_trashed:
         raise ImageTrashed
-    freeable = None
-    with suppress(InvalidProcessing):
-        if (old := image.named().get(name)) and is_within_limits(image, old, policy):
-            await check_marks(ports, image.owner, [parse(old.processing)])
-            if await matches_checksum(ports, image):
-                freeable = old.processing
-    if (
-        edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, freeable, force=force))
-    ) is None:
+    freeable = await _freeable_steps(ports, image, pages_of(name, image.names) or [name], policy)
+
+    def delete_one(edit: ImageEdit, one: str) -> None:
+        delete_name(edit, one, freeable.get(one), force=force)
+
+    def delete(edit: ImageEdit) -> None:
+        if pages := pages_of(name, edit.names):
+            edit_each_page(edit, pages, delete_one)
+        else:
+            delete_one(edit, name)
+
+    if (edit := await ports.remakes.edit(image_id, delete)) is None:
         raise NoSuchRendition
     await announce_images(ports, [edit.image])
     if has_waiting_remake(edit.image):
         await resume_remakes(ports, image_id)
+
+
+async def _freeable_steps(ports: Ports, image: Image, names: list[str], policy: RenditionPolicy) -> dict[str, str]:
+    """Returns the steps of those names whose links could have their pictures made again."""
+    named = image.named()
+    freeable = {}
+    for name in names:
+        with suppress(InvalidProcessing):
+            if (old := named.get(name)) and is_within_limits(image, old, policy):
+                await check_marks(ports, image.owner, [parse(old.processing)])
+                freeable[name] = old.processing
+    return freeable if freeable and await matches_checksum(ports, image) else {}

@@ -3,7 +3,7 @@
 common/domain/images/remake.py decides what that does to the image's renditions.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from datetime import timedelta
 from functools import partial
 from uuid import UUID
@@ -11,8 +11,10 @@ from uuid import UUID
 from common.domain.images.focus_followers import focus_steps
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.image_edit import ImageEdit, remove_name
+from common.domain.images.page_edits import edit_each_page
 from common.domain.images.remake import request_remake, request_repair
 from common.domain.images.rendition import AskedBy, Rendition
+from common.domain.jobs.job import Job
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Watermark
 from common.errors import Archived, FileLost, ImageNotFound, InvalidProcessing, NoSuchRendition, RemakePending
@@ -64,7 +66,7 @@ async def remake_rendition(
 
     def check_image(image: Image) -> None:
         check(image)
-        if keeps_steps and _own_steps_in(image, name) != steps:  # they may hide more by now
+        if keeps_steps and own_steps_in(image, name) != steps:  # they may hide more by now
             raise RemakePending
 
     def request(edit: ImageEdit) -> None:
@@ -72,15 +74,7 @@ async def remake_rendition(
         job = requested
         if steps.follows_focus:  # the focus may have changed since the caller read it
             job = further_rendition(edit.upload, steps, policy, priority, AskedBy.NAME)
-        stays = keeps_steps and edit.upload.followers.get(name) != steps.canonical
-        request_remake(edit, name, job, policy.max_renditions, keeps_steps=stays)
-        reserve(edit, job.rendition.expected_bytes, policy)
-        if edit.queued is None:
-            edit.undo()  # if the name has to move, the transaction that moves it cancels its earlier remake
-            return
-        if not keeps_steps:
-            edit.set_follower(name, follower_steps(upload, steps, policy))
-        remake_content(edit, name, priority)
+        queue_remake(edit, name, steps, job, policy, keeps_steps=keeps_steps)
 
     edit = await edit_image(ports, upload.id, request, quota)
     for job in edit.all_queued:
@@ -98,13 +92,28 @@ async def remake_rendition(
     return rendition
 
 
+def queue_remake(
+    edit: ImageEdit, name: str, steps: Processing, job: Job, policy: RenditionPolicy, *, keeps_steps: bool
+) -> None:
+    """Queues the name's remake with the `job` of these steps. If the name has to move instead, nothing changes."""
+    stays = keeps_steps and edit.upload.followers.get(name) != steps.canonical
+    request_remake(edit, name, job, policy.max_renditions, keeps_steps=stays)
+    reserve(edit, job.rendition.expected_bytes, policy)
+    if edit.queued is None:
+        edit.undo()  # if the name has to move, the transaction that moves it cancels its earlier remake
+        return
+    if not keeps_steps:
+        edit.set_follower(name, follower_steps(edit.upload, steps, policy))
+    remake_content(edit, name, job.priority)
+
+
 async def _own_steps(ports: Ports, image_id: UUID, name: str) -> Processing:
     if (image := await ports.images.get(image_id)) is None:
         raise NoSuchRendition
-    return _own_steps_in(image, name)
+    return own_steps_in(image, name)
 
 
-def _own_steps_in(image: Image, name: str) -> Processing:
+def own_steps_in(image: Image, name: str) -> Processing:
     """Returns the steps that a name has or waits for, with `fill:focus` if it follows. Raises NoSuchRendition."""
     if (rendition := image.named().get(name)) is None:
         raise NoSuchRendition
@@ -159,6 +168,31 @@ async def free_rendition(
     freeable = old.processing if old and may_free else None
     edit = await edit_image(ports, upload.id, partial(remove_name, name=name, freeable=freeable, force=force))
     return sum(result.size_bytes for result in edit.retired)
+
+
+async def free_pages(
+    ports: Ports, image_id: UUID, pages: Collection[str], policy: RenditionPolicy, *, force: bool = False
+) -> dict[str, int]:
+    """Does what `free_rendition` does for many pages, in one transaction. Returns the freed bytes of each."""
+    image = await ports.images.get(image_id)
+    if image is None:
+        raise ImageNotFound
+    named = image.named()
+    has_models = bool(policy.has_face_models and policy.has_face_models())
+    freeable = {}
+    if await matches_checksum(ports, image):
+        for page in pages:
+            old = named.get(page)
+            if old and await can_be_made_again(ports, image, old, None, policy, has_face_models=has_models):
+                freeable[page] = old.processing
+
+    def remove(part: ImageEdit, page: str) -> None:
+        remove_name(part, page, freeable.get(page), force=force)
+
+    edit = await edit_image(ports, image_id, partial(edit_each_page, pages=pages, decide=remove))
+    retired = set(edit.retired)
+    results = {page: named[page].result for page in freeable}
+    return {page: result.size_bytes for page, result in results.items() if result and result in retired}
 
 
 async def _is_freeable(ports: Ports, upload: Upload, old: Rendition, policy: RenditionPolicy) -> bool:

@@ -12,7 +12,7 @@ from common.domain.images.focus_followers import catch_up_with_focus
 from common.domain.images.hiding_content import check_can_follow_now, check_uncovers_nothing, request_hiding_content
 from common.domain.images.image import Image
 from common.domain.images.image_edit import ImageEdit, cancel_remake_of, give_name
-from common.domain.images.page_names import check_page_count, count_pages, is_page
+from common.domain.images.page_names import check_page_count, check_stands_for_no_pages, count_pages, is_page
 from common.domain.images.remake import request_content
 from common.domain.images.rendition import Priority, Rendition
 from common.domain.visibility.bound_by_names import uncovered_by_names
@@ -40,7 +40,8 @@ NamingRule = Callable[[Naming, ImageEdit, Rendition], None]
 
 
 def move_name(naming: Naming, edit: ImageEdit, rendition: Rendition) -> None:
-    """Moves only the name. Raises what `give_name` does."""
+    """Moves only the name. Raises what `give_name` does, and InvalidParameter if it stands for pages."""
+    check_stands_for_no_pages(naming.name, edit.names, edit.upload.pages)
     if is_page(naming.name, rendition.processing) and not is_page(naming.name, edit.names.get(naming.name, "")):
         check_page_count(count_pages(edit.names) + 1, naming.max_pages)
     give_name(edit, naming.name, rendition, naming.max_renditions)

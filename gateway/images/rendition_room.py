@@ -12,7 +12,7 @@ from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_
 from common.domain.images.image_edit import ImageEdit, check_room_for_name
 from common.domain.images.page_names import page_processings
 from common.domain.images.rendition import AskedBy, Rendition
-from common.errors import TooManyRenditions
+from common.errors import RemakePending, TooManyRenditions
 
 
 class KeepReason(Enum):
@@ -84,10 +84,27 @@ def make_room(edit: ImageEdit, request: RoomRequest) -> None:
     """
     for rendition in pictures_to_free(edit, request):
         edit.more_bytes = request.rendition.expected_bytes
-        if rendition.asked_by is AskedBy.LINK:
-            edit.free(rendition)  # the image doesn't list it, so its version and ETag stay
-        else:
-            edit.drop(rendition)
+        _free(edit, rendition)
+
+
+def free_oldest(edit: ImageEdit, count: int, request: RoomRequest | None) -> None:
+    """Frees so many pictures, after a change of pages has left their old ones without a name.
+
+    Raises TooManyRenditions. Without a `request`, the caller expected no old pictures, and this raises RemakePending.
+    """
+    if count <= 0:
+        return
+    if request is None:
+        raise RemakePending
+    for rendition in _oldest_freeable(edit, count, request):
+        _free(edit, rendition)
+
+
+def _free(edit: ImageEdit, rendition: Rendition) -> None:
+    if rendition.asked_by is AskedBy.LINK:
+        edit.free(rendition)  # the image doesn't list it, so its version and ETag stay
+    else:
+        edit.drop(rendition)
 
 
 def _reason_to_keep(

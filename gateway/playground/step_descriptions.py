@@ -69,7 +69,12 @@ _OUTPUT_STEPS = (
         ("background:ffffff",),
         (ArgumentFacts("color", "color"),),
     ),
-    StepFacts("page", "Picks a page of a PDF or a TIFF.", ("page:2",), _one_integer("number", 1, MAX_PAGE)),
+    StepFacts(
+        "page",
+        "Picks a page of a PDF or a TIFF. For a named rendition, page:all makes each page.",
+        ("page:2",),
+        _one_integer("number", 1, MAX_PAGE),
+    ),
     StepFacts(
         "second",
         "Picks the frame of a video at this time.",

@@ -5,7 +5,7 @@ import { encoded, isInSource, queryOf } from "./client/sources.js"
 import { NONE_HIDES_ALL, hidingSize } from "./hiding.js"
 import { settings, token, user } from "./session.js"
 import { USUAL_WIDTH, wholePresets } from "./shapes.js"
-import { results } from "./words.js"
+import { allResults } from "./words.js"
 
 export const IMAGES = "api/v1/images"
 
@@ -30,7 +30,7 @@ export const shownResult = ({ url, sha256 }) => `${shown(url)}?v=${sha256.slice(
 // If this <img> shows a result that has been made again, it gets the new one.
 export function showRemade(picture, image) {
   const src = picture.getAttribute("src")
-  const result = results(image).find(({ url }) => src?.startsWith(`${shown(url)}?`))
+  const result = allResults(image).find(({ url }) => src?.startsWith(`${shown(url)}?`))
   if (result && src !== shownResult(result)) picture.src = shownResult(result)
 }
 

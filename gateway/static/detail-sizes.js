@@ -6,6 +6,7 @@ import { askedAs, service, shownResult } from "./api.js"
 import { isDamaged, loaded, originalOf, whileOpened } from "./detail-picture.js"
 import { remakeButton, showRemakes } from "./detail-remake.js"
 import { image, mayChangeOpened, onShow, refresh } from "./detail-state.js"
+import { pageOf } from "./document-pages.js"
 import { button, find, icon, make, say, sayError } from "./dom.js"
 import { user } from "./session.js"
 import { isSameShape } from "./shapes.js"
@@ -13,12 +14,16 @@ import { fileName } from "./snippets.js"
 import { rememberFinalDeletion } from "./undo.js"
 import { hasWindow } from "./window.js"
 import { addressUntil, resultAddress } from "./window-pictures.js"
-import { bytes, format, isShownAsOriginal, isShownByBrowsers, mayRetry, progress, results } from "./words.js"
+import { allResults, bytes, format, isShownAsOriginal, isShownByBrowsers, mayRetry, progress } from "./words.js"
+
+// A document may have a thousand pages, so the list begins with so many of each name.
+const PAGES_AT_FIRST = 10
 
 const [before, after] = find("compare").querySelectorAll("img")
 // The name of the size that is compared with the original, or null.
 let compared = null
 let hasOriginal = false
+let listedPages = PAGES_AT_FIRST
 // Tells the picture that is shown beside the original, or on its way there, from all others.
 let shownAfter = null
 const listeners = []
@@ -26,7 +31,7 @@ const listeners = []
 // `listener` gets the name of the size that is shown beside the original, or null.
 export const onCompare = (listener) => listeners.push(listener)
 
-const comparable = () => results(image).filter(isShownByBrowsers).sort((a, b) => b.width - a.width)
+const comparable = () => allResults(image).filter(isShownByBrowsers).sort((a, b) => b.width - a.width)
 const about = ({ width, height, content_type, size_bytes }) => `${width} × ${height} · ${format(content_type)} · ${bytes(size_bytes)}`
 
 export function compare(name) {
@@ -43,6 +48,7 @@ find("large").querySelector("img").addEventListener("load", () => image && showC
 
 onShow((_, isNew) => {
   if (isNew) [compared, hasOriginal, shownAfter] = [null, false, null]
+  if (isNew) listedPages = PAGES_AT_FIRST
   showSizes()
 })
 
@@ -69,21 +75,31 @@ async function remove(name) {
 }
 
 function showSizes() {
-  const sizes = Object.entries(image.renditions)
+  const all = Object.entries(image.renditions)
+  const sizes = all.filter(([name, size]) => pageOf(name, size) <= listedPages || size.error)
   const list = find("renditions")
-  find("made").hidden = (!sizes.length && user().isReader) || isDamaged(image)
-  find("made-count").textContent = sizes.length
+  find("made").hidden = (!all.length && user().isReader) || isDamaged(image)
+  find("made-count").textContent = all.length
   // The lines stay if they can, because one of them may have the focus.
-  const state = JSON.stringify([image.id, image.filename, image.trashed, hasWindow(image), sizes.map(([name, { status, processing, result }]) => [name, status, processing, result?.sha256])])
+  const state = JSON.stringify([image.id, image.filename, image.trashed, hasWindow(image), all.length, sizes.map(([name, { status, processing, result }]) => [name, status, processing, result?.sha256])])
   if (list.dataset.shown !== state) {
     const focused = list.querySelector(".remake:focus")?.value
     list.replaceChildren(...sizes.map(line))
+    if (sizes.length < all.length) list.append(make("li", {}, button(`Show more pages (${all.length - sizes.length} left)`, showMorePages)))
     if (focused) list.querySelector(`.remake[value="${CSS.escape(focused)}"]`)?.focus()
   }
   list.dataset.shown = state
   for (const each of list.querySelectorAll("[aria-pressed]")) each.ariaPressed = each.value === compared
   showRemakes()
   showComparison()
+}
+
+function showMorePages() {
+  const lineCount = find("renditions").children.length
+  listedPages *= 5
+  showSizes()
+  // Its button is gone, so the line in its place gets the focus.
+  find("renditions").children[lineCount - 1]?.querySelector("button:enabled")?.focus()
 }
 
 function line([name, { status, processing, error, result }]) {

@@ -3,6 +3,7 @@
 import { askedAs, patient, service, sleep } from "./api.js"
 import { ProcessingFailed, Refused, Unreachable } from "./client/index.js"
 import { wholeLink } from "./detail-picture.js"
+import { withAllPages } from "./document-pages.js"
 import { stepsToFollow } from "./fixed-crops.js"
 import { forget } from "./list.js"
 import { title } from "./snippets.js"
@@ -19,7 +20,7 @@ const SAME_UNCOVERED = "This is the file that the picture already has, and it wo
 // With `uncover`, the new picture may show what the old one hides.
 export async function replace(id, file, tell, signal, { uncover }) {
   // Another replacement may have taken its key since it was opened.
-  const old = await service.get(id)
+  const old = withAllPages(await service.get(id))
   // An area is measured in the old file's pixels, so in the new file it would cover something else.
   const hiding = Object.keys(old.renditions).filter((name) => old.renditions[name].hides.includes("area"))
   const renditions = Object.fromEntries(Object.entries(old.renditions).filter(([name]) => !hiding.includes(name)))

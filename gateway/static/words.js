@@ -1,5 +1,6 @@
 // Sizes, formats and states in words.
 
+import { pageOf } from "./document-pages.js"
 import { user } from "./session.js"
 
 const KB = 1024
@@ -27,8 +28,11 @@ const clock = (seconds) => `${Math.floor(seconds / 60)}:${String(seconds % 60).p
 export const extent = ({ width, height, pages, duration }) =>
   pages ? plural(pages, "page") : `${width} × ${height}${duration ? `, ${clock(Math.max(1, Math.round(duration)))}` : ""}`
 
-export const results = (image) =>
+export const allResults = (image) =>
   Object.entries(image.renditions).flatMap(([name, { result, processing }]) => (result ? [{ name, processing, ...result }] : []))
+
+// The results that may stand for the image. Of a name's pages, that is only the first.
+export const results = (image) => allResults(image).filter(({ name }) => pageOf(name, image.renditions[name]) <= 1)
 
 // An original SVG or PDF may have scripts, so the page shows only what is made from it.
 export const isShownAsOriginal = ({ content_type }) => /^image\/(jpeg|png|webp|gif|avif|bmp|x-icon)$/.test(content_type)

@@ -40,6 +40,7 @@ from cli.moving.importing.exports.manifest import (
 )
 from cli.moving.importing.reporting.report import Tally
 from cli.moving.push.send_files import FATAL_STATUSES, UPLOADS_AT_ONCE
+from common.domain.images.page_names import pages_of
 from common.errors import Archived, Unavailable, Unreadable
 from image_processor_client import AsyncClient, Refused, Unreachable
 
@@ -171,6 +172,11 @@ class ExportRun:
 
     async def _plan(self, line: Line) -> str | None:
         """Chooses the line's path. Returns "there already" if the file is there, or None after queuing its download."""
+        if line.rendition and (pages := pages_of(line.rendition, line.renditions)):
+            raise BadFile(
+                f"Its rendition {line.rendition} has {len(pages)} pages, and an export has one file for each image. "
+                f"Export the original, which has all pages, or one page, such as {pages[0]}."
+            )
         if not line.sha256:
             raise BadFile(
                 f"It has no finished rendition {line.rendition}. Make it with `image-processor renditions update`."

@@ -7,7 +7,9 @@ know that it was made of this file.
 from collections.abc import Iterable
 
 from common.domain.images.label_checks import checked_window
+from common.domain.images.page_names import at_page, stands_for_pages
 from common.domain.images.window import ALWAYS, Window
+from common.domain.processings.processing import parse
 from common.domain.visibility.hiding import PARTS, Binding
 from common.domain.visibility.uncovering import dropped_step
 from image_processor_client import AsyncClient, Image, Refused
@@ -37,7 +39,12 @@ async def check_keeps_hidden(client: AsyncClient, image: Image, name: str, steps
     if not rendition or not PARTS.intersection(rendition["hides"]):
         return
     binding = Binding(image["hiding_renditions"].get(name, rendition["processing"]), PARTS)
-    if dropped_step(binding, [await client.check(steps)], (image["width"], image["height"])):
+    new_steps = await client.check(steps)
+    if stands_for_pages(new_steps):
+        new_steps = at_page(
+            parse(new_steps, keeps_unknown=True, takes_all_pages=True), rendition["page"] or 1
+        ).canonical
+    if dropped_step(binding, [new_steps], (image["width"], image["height"])):
         raise Closed(f"Its image {image['id']} hides an area or faces that these steps would show. {ADVICE}")
 
 

@@ -22,6 +22,7 @@ from typing import NamedTuple, Self
 from uuid import uuid4
 
 from cli.messages import WrongUsage
+from common.domain.images.page_names import number_of
 
 FOLDER = ".image-processor"
 # Sorts after every other character, so it ends the range of the texts with a given prefix.
@@ -167,6 +168,21 @@ class Notes:
             if path.exists():
                 return SavedResult(path, image_id, link)
         return None
+
+    def find_pages(self, source: Path, name: str, version: str) -> dict[str, SavedResult]:
+        """Returns the results of a rendition with `page:all` by their pages' names, or nothing if one is missing.
+
+        The first page must be noted last, so that a run which was killed between two pages leaves no whole set.
+        """
+        query = """SELECT name, target, image_id, link FROM results LEFT JOIN links USING (target, version)
+            WHERE source = ? AND version = ?"""
+        pages = {}
+        for page, target, image_id, link in self._database.execute(query, (_encode_path(source), version)):
+            stem, _, number = page.rpartition("-")
+            if stem == name and number.isdigit():
+                pages[page] = SavedResult(self._folder / _decode_path(target), image_id, link)
+        is_whole = f"{name}-1" in pages and all(result.path.exists() for result in pages.values())
+        return {page: pages[page] for page in sorted(pages, key=number_of)} if is_whole else {}
 
     def earlier_images(self, source: Path, fingerprint: str) -> dict[str, EarlierImage]:
         """Returns the newest image that an earlier run has made of this unchanged source, by the rendition's name."""

@@ -92,6 +92,17 @@ class PushReport:
             bytes_after=bytes_after,
         )
 
+    def note_only_first_page(self, source: Path, pages: int) -> None:
+        """Warns on standard error that a document's results show only its first page."""
+        warning = printable(
+            f"{source} has {pages:,} pages, and only the first was made. "
+            "For all, add page:all to the steps, as in --processing 'page:all|grayscale'."
+        )
+        if self._progress is not None:
+            self._progress.console.print(warning, markup=False, highlight=False, soft_wrap=True)
+        else:
+            typer.echo(warning, err=True)
+
     def note_done_before(self, source: Path, results: Mapping[str, SavedResult]) -> None:
         """Counts and reports a picture whose results an earlier run has written."""
         self.done_before += 1

@@ -24,6 +24,7 @@ from cli.moving.refused_names import detecting_refused_name
 from cli.running import finishes
 from common.domain.images.image import DEFAULT_NAME
 from common.domain.images.label_checks import folded
+from common.domain.images.page_names import number_of, pages_of
 from common.domain.images.rendition import FailureCode
 from common.domain.images.window import ALWAYS, Window
 from common.domain.processings.processing import DEFAULT
@@ -185,13 +186,29 @@ class _PushRun:
         self._notes.follow_move(source.path, fingerprint)
         versions = self._versions(fingerprint)
         existing = await self._existing_results(source, versions)
-        missing_versions = {name: version for name, version in versions.items() if name not in existing}
+        done_names = {self._asked_name(name) for name in existing}
+        missing_versions = {name: version for name, version in versions.items() if name not in done_names}
         if not missing_versions:
             self._report.note_done_before(source.path, existing)
             return
 
-        new_results = await self._make_results(source, missing_versions, previous_done)
-        self._report.note_done(source.path, existing | new_results, time.monotonic() - started)
+        if stored_id := self._options.stored_ids.get(source.path):
+            image = await self._remake(stored_id, missing_versions)
+        else:
+            image = await self._upload(source, missing_versions)
+        results = existing | await self._save_results(source, image, missing_versions, previous_done)
+        self._report.note_done(source.path, results, time.monotonic() - started)
+        if (image["pages"] or 1) > 1 and not self._has_chosen_pages(image, results):
+            self._report.note_only_first_page(source.path, cast(int, image["pages"]))
+
+    def _asked_name(self, name: str) -> str:
+        """Returns the name that the user gave a result. That of a page such as text-2 is text."""
+        return name if name in self._options.renditions else name.rpartition("-")[0]
+
+    def _has_chosen_pages(self, image: Image, results: Iterable[str]) -> bool:
+        """Returns whether the user's steps say which of a document's pages they want."""
+        has_all_pages = any(name not in self._options.renditions for name in results)
+        return has_all_pages or any(each["page"] for each in image["renditions"].values())
 
     def _is_skipped(self, source: FoundFile, kind: Format | None) -> bool:
         """Returns whether to skip a file: it is no picture, or is a result of `push`. A named file is never skipped."""
@@ -219,6 +236,8 @@ class _PushRun:
         for name, version in versions.items():
             if result := self._notes.find_result(source.path, name, version):
                 existing[name] = result
+            else:
+                existing |= self._notes.find_pages(source.path, name, version)
         if not self._options.tags:
             return existing
 
@@ -241,28 +260,26 @@ class _PushRun:
             await self._client.update(image_id, tags=tags + missing)
         return True
 
-    async def _make_results(
-        self, source: FoundFile, versions: Mapping[str, str], previous_done: asyncio.Event | None
+    async def _save_results(
+        self, source: FoundFile, image: Image, versions: Mapping[str, str], previous_done: asyncio.Event | None
     ) -> dict[str, SavedResult]:
-        """Has the service make these renditions, downloads them, and moves them to their targets."""
-        if stored_id := self._options.stored_ids.get(source.path):
-            image = await self._remake(stored_id, versions)
-        else:
-            image = await self._upload(source, versions)
-
+        """Downloads these renditions, or all of their pages, and moves them to their targets."""
+        steps_by_name = {name: each["processing"] for name, each in image["renditions"].items()}
+        names = [name for asked in versions for name in pages_of(asked, steps_by_name) or [asked]]
         downloads = {}
-        for name in versions:
+        for name in names:
             downloads[name] = await self._client.save(image["id"], self._notes.downloads_folder / uuid4().hex, name)
         if previous_done:
             await previous_done.wait()
 
         # Nothing below awaits, so no other picture can take the same target meanwhile.
+        # A first page comes last, as `find_pages` needs it.
         results = {
-            name: self._install_result(source, image, name, version, downloads[name])
-            for name, version in versions.items()
+            name: self._install_result(source, image, name, versions[self._asked_name(name)], downloads[name])
+            for name in sorted(names, key=lambda name: name not in versions and number_of(name) == 1)
         }
         self._notes.forget_upload(source.path)
-        return results
+        return {name: results[name] for name in names}
 
     def _install_result(self, source: FoundFile, image: Image, name: str, version: str, download: Path) -> SavedResult:
         """Moves the download of the rendition `name` to its target, and notes the result."""
@@ -313,8 +330,9 @@ class _PushRun:
         images = await existing_images(self._client, {each.id for each in earlier.values()})
         for name, (image_id, version) in earlier.items():
             # Other steps are the user's own choice, as when they correct an area.
-            if image_id in images and version == versions.get(name):
-                steps = self._options.default_steps or self._options.renditions[name]
+            asked_name = self._asked_name(name)
+            if image_id in images and version == versions.get(asked_name):
+                steps = self._options.default_steps or self._options.renditions[asked_name]
                 await check_keeps_hidden(self._client, images[image_id], name, steps)
         return window_to_keep(images.values())
 
@@ -351,12 +369,16 @@ class _PushRun:
         return await self._client.wait(image_id, WAIT_SECONDS)
 
     def _choose_target(self, source: FoundFile, name: str, content_type: str) -> Path:
-        """Returns the path for a result.
+        """Returns the path for a result. The second page of fax.tif is fax-2.png.
 
         The name gets a number, as in cat-2.webp, if it is taken by any file but this result's own unedited predecessor.
         """
-        folder = self._options.out if list(self._options.renditions) == [DEFAULT_NAME] else self._options.out / name
+        asked_name = self._asked_name(name)
+        is_only_result = list(self._options.renditions) == [DEFAULT_NAME]
+        folder = self._options.out if is_only_result else self._options.out / asked_name
         preferred = _with_fitting_suffix(folder / source.relative_path, content_type)
+        if name != asked_name:
+            preferred = preferred.with_stem(f"{preferred.stem}-{number_of(name)}")
         target = preferred
         number = 1
         while not self._may_write(target, source, name):

@@ -8,7 +8,7 @@ With a `StepEdit`, the service draws the boxes. With a `FileEdit`, the user has 
 """
 
 from cli.pictures.hide.file_edit import FileEdit
-from cli.pictures.hide.redacted import RedactedPicture, why_rendition_is_lost
+from cli.pictures.hide.redacted import RedactedPicture, lost_renditions
 from cli.pictures.hide.step_edit import StepEdit
 from image_processor_client.resources import Image
 
@@ -30,7 +30,6 @@ def losses(image: Image, edit: Edit, redacted: RedactedPicture) -> list[str]:
         lost.append(f"all but one of the document's {image['pages']} pages")
     if image["duration"] or image["content_type"] in ("image/svg+xml", "application/pdf"):
         lost.append(f"the type {image['content_type']}, because the copy is a plain picture")
-    for name, rendition in image["renditions"].items():
-        if reason := why_rendition_is_lost(image, rendition, redacted):
-            lost.append(f"the rendition {name}, which {reason}")
+    for name, reason in lost_renditions(image, redacted).items():
+        lost.append(f"the rendition {name}, which {reason}")
     return lost

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.pictures.hide.extra_pictures import without_extra_pictures
-from cli.pictures.hide.redacted import RedactedPicture, kept_renditions
+from cli.pictures.hide.redacted import RedactedPicture, lost_renditions
 from common.domain.visibility.hiding import PARTS
 from common.formats import Format, Limits
 from common.formats.check_upload import inspect, measured_format, recognize
@@ -55,8 +55,9 @@ class FileEdit:
             raise RequestFailed(
                 "--file is the same file as the original, so it hides nothing more. Give the edited copy."
             )
+        lost = lost_renditions(image, self._redacted)
         has_redaction = any(
-            PARTS.intersection(image["renditions"][name]["hides"]) for name in kept_renditions(image, self._redacted)
+            PARTS.intersection(each["hides"]) for name, each in image["renditions"].items() if name not in lost
         )
         if has_redaction and self._size not in (None, (image["width"], image["height"])):
             raise RequestFailed(

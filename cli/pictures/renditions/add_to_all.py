@@ -7,12 +7,15 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
+from cli.pictures.renditions.page_tasks import steps_of_pages
 from cli.pictures.renditions.report import FAILED_REPLACEMENT
 from cli.pictures.renditions.selection import Selection
 from common.domain.images.focus_followers import text_for
 from common.domain.images.hiding_content import has_to_follow
 from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
+from common.domain.images.page_edits import page_views
+from common.domain.images.page_names import at_page
 from common.domain.images.step_losses import loss_from
 from common.domain.processings.processing import Processing
 from common.domain.visibility.missed_areas import check_new_areas
@@ -31,6 +34,7 @@ from common.errors import (
 from common.observability.telemetry import about, log
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.put_pages import PagesRequest, put_pages
 from gateway.images.put_rendition import put_rendition
 
 CONCURRENT_ADDITIONS = 8
@@ -100,17 +104,24 @@ async def add_to_all(
     semaphore = asyncio.Semaphore(CONCURRENT_ADDITIONS)
 
     def check_wanted(image: Image) -> None:
-        if reason := _reason_to_skip(image, name, steps, force=force):
-            raise _Skipped(reason)
+        for each, each_steps, view in _targets(image, name, steps, policy):
+            if reason := _reason_to_skip(view, each, each_steps, force=force):
+                raise _Skipped(reason)
 
     async def add_unless_skipped(listed_image: Image) -> Outcome:
         image = await ports.images.get(listed_image.id) or listed_image
         try:
             check_wanted(image)
             if not is_preset:
-                check_new_areas(steps, image)
+                check_new_areas(at_page(steps, 1), image)
             # The owner may blur or redact the picture at any moment, so the locked image is checked again.
-            await put_rendition(ports, image, name, steps, Priority.LOW, policy, force=force, check=check_wanted)
+            if pages := steps_of_pages(image, name, steps, policy):
+                request = PagesRequest(
+                    pages=pages, priority=Priority.LOW, policy=policy, force=force, check=check_wanted
+                )
+                await put_pages(ports, image, request)
+            else:
+                await put_rendition(ports, image, name, steps, Priority.LOW, policy, force=force, check=check_wanted)
         except _Skipped as skipped:
             on_skip(image, f"{name} is skipped, because {skipped}")
             return "skipped"
@@ -118,11 +129,10 @@ async def add_to_all(
 
     async def add_to_image(image: Image) -> Outcome:
         """Adds the rendition to one image. An error that concerns only this image is logged, and not raised."""
-        has_steps = image.followers.get(name, image.names.get(name)) == steps.canonical
-        if has_steps and not has_to_follow(image, name, image.names[name]):
-            return "already_present"
         with about(image):  # names the image in the log
             try:
+                if all(_has_steps(view, each, wanted) for each, wanted, view in _targets(image, name, steps, policy)):
+                    return "already_present"
                 async with semaphore:
                     return await add_unless_skipped(image)
             except _REFUSALS as error:
@@ -144,6 +154,21 @@ async def add_to_all(
             refused=counts["refused"],
             skipped=counts["skipped"],
         )
+
+
+def _targets(
+    image: Image, name: str, steps: Processing, policy: RenditionPolicy
+) -> list[tuple[str, Processing, Image]]:
+    """Returns the name, or each of its pages, with its steps and as much of the image as concerns it."""
+    pages = steps_of_pages(image, name, steps, policy)
+    if not pages:
+        return [(name, steps, image)]
+    return [(page, pages[page], view) for page, view in page_views(image, pages).items()]
+
+
+def _has_steps(image: Image, name: str, steps: Processing) -> bool:
+    has_steps = image.followers.get(name, image.names.get(name)) == steps.canonical
+    return has_steps and not has_to_follow(image, name, image.names[name])
 
 
 def _reason_to_skip(image: Image, name: str, steps: Processing, *, force: bool) -> str | None:

@@ -5,14 +5,17 @@ for --dry-run, and `carry_out` runs them. A task may wait long for its start, so
 
 A rendition is a named picture that is made from an image's original. Making it again can uncover what the old picture
 hid, for example if the new steps lack a `redact`. The plans skip such pictures, unless the user gives --force.
+
+A name with `page:all` stands for all of its pages, and each page is a task. See page_tasks.py.
 """
 
-from collections.abc import AsyncIterator, Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from uuid import UUID
 
+from cli.pictures.renditions.page_tasks import starting_together, steps_of_pages
 from cli.pictures.renditions.report import FAILED_REPLACEMENT, GroupCounts, Report
 from cli.pictures.renditions.run_tasks import TaskRunner, in_background
 from cli.pictures.renditions.selection import Selection
@@ -20,14 +23,18 @@ from cli.pictures.renditions.task import ImageChanged, Task
 from common.domain.images.focus_followers import awaits_steps, text_for
 from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
+from common.domain.images.page_edits import page_views
+from common.domain.images.page_names import is_page, pages_of
 from common.domain.images.rendition import Rendition
 from common.domain.images.step_losses import content_left_by, loss_from
 from common.domain.processings.processing import Processing, parse
 from common.domain.visibility.hiding import PARTS, rendition_hides
 from common.domain.visibility.missed_areas import check_new_areas
+from common.errors import InvalidParameter, InvalidProcessing, TooManyRenditions
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
-from gateway.images.remake_rendition import free_rendition, remake_rendition
+from gateway.images.put_pages import PagesRequest, put_pages
+from gateway.images.remake_rendition import free_pages, free_rendition, remake_rendition
 
 # Yields an image's tasks, and counts in the report the pictures that need no task.
 Plan = Callable[[Ports, Image, Report], Iterator[Task]]
@@ -51,6 +58,25 @@ class Update:
     is_preset: bool = False
 
     def __call__(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
+        if self.only_existing and not (self.name in image.named() or pages_of(self.name, image.names)):
+            report.skipped.add("the image doesn't have this name")
+            return
+        try:
+            pages = steps_of_pages(image, self.name, self.steps, self.policy)
+        except (InvalidParameter, InvalidProcessing, TooManyRenditions) as refusal:
+            report.add_failure(image, refusal.detail)
+            return
+        if not pages:
+            yield from self._tasks(ports, image, report)
+            return
+
+        plans = {page: replace(self, name=page, steps=steps) for page, steps in pages.items()}
+        views = page_views(image, pages)
+        tasks = {page: task for page, plan in plans.items() for task in plan._tasks(ports, views[page], report)}
+        wanted = {page: plans[page] for page in tasks}
+        yield from starting_together(tasks, partial(self._start_pages, ports, image.id, wanted))
+
+    def _tasks(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
         old = image.named().get(self.name)
         if old is None and self.only_existing:
             report.skipped.add("the image doesn't have this name")
@@ -82,13 +108,35 @@ class Update:
         image = await ports.images.get(image_id)
         if image is None:
             raise ImageChanged
+        if self._needs_remake(image):
+            check = self._check_still_wanted
+            await remake_rendition(ports, image, self.name, self.steps, Priority.LOW, self.policy, check)
+
+    async def _start_pages(self, ports: Ports, image_id: UUID, plans: Mapping[str, Update]) -> None:
+        def check_still_wanted(locked: Image) -> None:
+            for page, view in page_views(locked, plans).items():
+                plans[page]._check_still_wanted(view)
+
+        image = await ports.images.get(image_id)
+        if image is None:
+            raise ImageChanged
+        views = page_views(image, plans)
+        pages = {page: plan.steps for page, plan in plans.items() if plan._needs_remake(views[page])}
+        if pages:
+            request = PagesRequest(
+                pages=pages, priority=Priority.LOW, policy=self.policy, remake=True, check=check_still_wanted
+            )
+            await put_pages(ports, image, request)
+
+    def _needs_remake(self, image: Image) -> bool:
+        """Returns whether nobody has asked for the steps meanwhile. Raises ImageChanged and InvalidProcessing."""
         self._check_still_wanted(image)
         old = image.named().get(self.name)
         if old and not old.failure and self._has_or_awaits_steps(image, old):
-            return
+            return False
         if not self.is_preset:
             check_new_areas(self.steps, image)
-        await remake_rendition(ports, image, self.name, self.steps, Priority.LOW, self.policy, self._check_still_wanted)
+        return True
 
     def _check_still_wanted(self, image: Image) -> None:
         """Checks that the plan still applies to the image.
@@ -115,24 +163,39 @@ class RemakeAll:
     force: bool = False
 
     def __call__(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
-        for name, old in self._renditions(image):
-            if old.result is None:
-                report.skipped.add("it has no picture yet, or has failed")
-            elif old.made_at and old.made_at >= self.made_before:
-                report.unchanged += 1
-            elif reason := self._reason_to_skip(image, name, old):
-                _report_skip(report, image, name, reason)
-            else:
-                start = partial(self._start, ports, image.id, name, old)
-                yield Task(image=image, old=old, name=name, processing=old.next_steps(name), start=start)
+        renditions = self._renditions(image)
+        views = page_views(image, [name for name, old in renditions.items() if is_page(name, old.processing)])
+        for name, old in renditions.items():
+            if name not in views:
+                yield from self._tasks(ports, image, name, old, report)
 
-    def _renditions(self, image: Image) -> list[tuple[str, Rendition]]:
+        tasks = {
+            page: task
+            for page, view in views.items()
+            for task in self._tasks(ports, view, page, renditions[page], report)
+        }
+        planned = {page: renditions[page] for page in tasks}
+        yield from starting_together(tasks, partial(self._start_pages, ports, image.id, planned))
+
+    def _tasks(self, ports: Ports, image: Image, name: str, old: Rendition, report: Report) -> Iterator[Task]:
+        if old.result is None:
+            report.skipped.add("it has no picture yet, or has failed")
+        elif old.made_at and old.made_at >= self.made_before:
+            report.unchanged += 1
+        elif reason := self._reason_to_skip(image, name, old):
+            _report_skip(report, image, name, reason)
+        else:
+            start = partial(self._start, ports, image.id, name, old)
+            yield Task(image=image, old=old, name=name, processing=old.next_steps(name), start=start)
+
+    def _renditions(self, image: Image) -> dict[str, Rendition]:
         """Returns the renditions to remake, with their names. A rendition with several names is returned once."""
+        names = {self.name, *pages_of(self.name, image.names)} if self.name else image.named().keys()
         by_id = {}
         for name, rendition in image.named().items():
-            if self.name is None or name == self.name:
+            if name in names:
                 by_id[rendition.id] = (name, rendition)
-        return list(by_id.values())
+        return dict(by_id.values())
 
     def _reason_to_skip(self, image: Image, name: str, old: Rendition) -> str | None:
         """Returns why a remake could show more than the old picture does, unless the user accepts that."""
@@ -147,9 +210,24 @@ class RemakeAll:
         image = await ports.images.get(image_id)
         if image is None:
             return
-        current = image.named().get(name)
-        if current and current.result == old.result and not current.is_remaking(name):
+        if _is_as_planned(name, old, image.named()):
             await remake_rendition(ports, image, name, None, Priority.LOW, self.policy)
+
+    async def _start_pages(self, ports: Ports, image_id: UUID, planned: Mapping[str, Rendition]) -> None:
+        image = await ports.images.get(image_id)
+        if image is None:
+            return
+        current = image.named()
+        pages = dict.fromkeys(page for page, old in planned.items() if _is_as_planned(page, old, current))
+        if pages:
+            await put_pages(
+                ports, image, PagesRequest(pages=pages, priority=Priority.LOW, policy=self.policy, remake=True)
+            )
+
+
+def _is_as_planned(name: str, old: Rendition, renditions: Mapping[str, Rendition]) -> bool:
+    current = renditions.get(name)
+    return current is not None and current.result == old.result and not current.is_remaking(name)
 
 
 @dataclass(frozen=True)
@@ -165,6 +243,18 @@ class Remove:
     force: bool = False
 
     def __call__(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
+        views = page_views(image, pages_of(self.name, image.names))
+        if not views:
+            yield from self._tasks(ports, image, report)
+            return
+        tasks = {
+            page: task for page, view in views.items() for task in replace(self, name=page)._tasks(ports, view, report)
+        }
+        yield from starting_together(
+            tasks, partial(free_pages, ports, image.id, list(tasks), self.policy, force=self.force)
+        )
+
+    def _tasks(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
         renditions = image.named()
         old = renditions.get(self.name)
         if old is None:

@@ -65,6 +65,25 @@ class ImageEdit:
         self.deleted: set[UUID] = set()
         self.duplicates: dict[str, Result] = {}
 
+    def part(self, job_ids: Iterable[UUID], names: dict[str, str], followers: dict[str, str]) -> ImageEdit:
+        """Returns an edit of the image as it is now, with only these jobs and names. See page_edits.py."""
+        jobs = [self.jobs[job_id] for job_id in job_ids if job_id in self.jobs]
+        upload = replace(self.upload, names=names, followers=followers)
+        return ImageEdit(upload, jobs, self._priority, self._created_at, self.now)
+
+    def absorb(self, part: ImageEdit) -> None:
+        """Takes over all changes of a `part`, except those of its names and followers."""
+        for job_id in part.before.keys() - part.jobs.keys():
+            del self.jobs[job_id]
+        self.jobs |= part.jobs
+        if part.upload is not part.upload_before:
+            self.upload = replace(part.upload, names=self.upload.names, followers=self.upload.followers)
+        self._queued_ids += part._queued_ids
+        self.events += part.events
+        self.more_bytes += part.more_bytes
+        self.deleted |= part.deleted
+        self.duplicates |= part.duplicates
+
     def undo(self) -> None:
         """Restores the upload and the jobs, and forgets the events and deletions."""
         self.upload = self.upload_before

@@ -5,10 +5,12 @@ Nothing else is stored about them: a name is a page if it ends with the number o
 """
 
 import re
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Container, Mapping
 from dataclasses import replace
 
 from common.domain.processings.processing import Processing, parse
+from common.domain.steps.output import ALL_PAGES
 from common.errors import InvalidParameter, TooManyRenditions
 
 DEFAULT_MAX_PAGES = 1000
@@ -43,7 +45,43 @@ def pages_of(name: str, names: Mapping[str, str]) -> list[str]:
     if name in names:
         return []
     pages = [each for each, steps in names.items() if each.rpartition("-")[0] == name and is_page(each, steps)]
-    return sorted(pages, key=lambda each: int(each.rpartition("-")[2]))
+    return sorted(pages, key=number_of)
+
+
+def number_of(page: str) -> int:
+    """Returns the number at the end of a page's name."""
+    return int(page.rpartition("-")[2])
+
+
+def for_all_pages(processing: str) -> str:
+    """Returns a page's canonical processing with `page:all` in place of its number."""
+    return _PAGE_STEP.sub(f"page:{ALL_PAGES}", processing, count=1)
+
+
+def stands_for_pages(processing: str) -> bool:
+    """Whether a canonical processing has `page:all`."""
+    return processing.startswith(f"page:{ALL_PAGES}")
+
+
+def collapse_pages(names: Mapping[str, str], pages: int | None) -> dict[str, str]:
+    """Undoes `expand_pages` for each name that has all of the file's pages, with the same steps."""
+    steps_by_stem = defaultdict(list)
+    for name, steps in names.items():
+        if is_page(name, steps):
+            steps_by_stem[name.rpartition("-")[0]].append(for_all_pages(steps))
+    whole = {
+        stem: steps[0]
+        for stem, steps in steps_by_stem.items()
+        if len(steps) == (pages or 1) and len(set(steps)) == 1 and stem not in names
+    }
+    collapsed = {}
+    for name, steps in names.items():
+        stem = name.rpartition("-")[0]
+        if stem in whole and is_page(name, steps):
+            collapsed[stem] = whole[stem]
+        else:
+            collapsed[name] = steps
+    return collapsed
 
 
 def at_page(steps: Processing, page: int) -> Processing:
@@ -80,6 +118,23 @@ def expand_pages(asked: Mapping[str, Processing], pages: int | None, max_pages: 
                 raise name_taken(name, page_name)
             expanded[page_name] = at_page(steps, page)
     return expanded
+
+
+def pages_for(
+    name: str, steps: Processing, pages: int | None, names: Container[str], max_pages: int
+) -> dict[str, Processing]:
+    """Does what `expand_pages` does for one name of a stored image, which has these `names`."""
+    if name in names:
+        raise name_taken(name, name)
+    return expand_pages({name: steps}, pages, max_pages)
+
+
+def check_stands_for_no_pages(name: str, names: Mapping[str, str], pages: int | None) -> None:
+    """Raises InvalidParameter if a single picture would take the name that stands for all of the image's pages."""
+    if len(pages_of(name, names)) == (pages or 1):
+        raise InvalidParameter(
+            "processing", f"{name} stands for a picture of each page; add page:all to the steps, or choose another name"
+        )
 
 
 def _check_fits_last_page(name: str, steps: Processing, last_page: int) -> None:

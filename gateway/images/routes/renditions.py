@@ -8,10 +8,11 @@ from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Priority
+from common.domain.images.page_names import at_page
 from common.domain.images.rendition import Rendition
 from common.domain.images.upload_options import NAME, check_name, checked_priority
 from common.domain.processings.presets import names_preset
-from common.errors import InvalidParameter
+from common.errors import ImageNotFound, InvalidParameter
 from common.resources import RenditionResource
 from gateway.auth import Caller, CallerOrReader
 from gateway.http.json_bodies import describes_json, json_body
@@ -21,6 +22,7 @@ from gateway.images.delete_image import delete_rendition
 from gateway.images.fetch_content import content_of, find_rendition, processing_failed, reread_by_name, reread_rendition
 from gateway.images.put_rendition import put_rendition
 from gateway.images.remake_rendition import remake_rendition
+from gateway.images.routes.pages import has_pages, make_pages, read_pages
 from gateway.problems import DOCUMENTED
 from gateway.requests.parameters import DESCRIBED, ImageId, resolved
 from gateway.responses.pictures import result_response
@@ -66,7 +68,9 @@ async def make_rendition(
     """Make one more picture from an upload, under a name of your choice. Nothing is made twice; \
 one that failed is tried again.
 
-    With `remake`, the picture is made again, with new steps or its own."""
+    With `remake`, the picture is made again, with new steps or its own.
+
+    With `page:all`, it makes NAME-1 to NAME-N, and the response describes them together."""
     image = await gateway.image(caller, image_id)
     check_name(name)
     body = await json_body(request, RenditionRequest)
@@ -74,7 +78,10 @@ one that failed is tried again.
     priority = checked_priority(body.priority, caller, settings.high_priority_role)
     steps = resolved(body.processing, settings) if "processing" in body.model_fields_set else None
     if steps is not None and not names_preset(body.processing):
-        await check_sent_areas(gateway.ports, gateway.limits, caller.payer, steps, image)
+        await check_sent_areas(gateway.ports, gateway.limits, caller.payer, at_page(steps, 1), image)
+    remakes_own_pages = steps is None and body.remake and await has_pages(gateway, caller, image_id, name)
+    if remakes_own_pages or (steps and steps.all_pages):
+        return await make_pages(request, gateway, caller, image_id, name, steps, priority, remake=body.remake)
     content = None
     async with gateway.limits.changes.slot(caller.payer):
         if body.remake:
@@ -98,8 +105,13 @@ async def read_rendition(
     caller: CallerOrReader, gateway: InGateway, image_id: ImageId, name: Name, request: Request
 ) -> Response:
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
-    with gateway.limits.paid_by(caller.payer):
-        rendition = await find_rendition(gateway.ports, caller, image_id, name)
+    try:
+        with gateway.limits.paid_by(caller.payer):
+            rendition = await find_rendition(gateway.ports, caller, image_id, name)
+    except ImageNotFound:
+        if not await has_pages(gateway, caller, image_id, name):
+            raise
+        return await read_pages(request, gateway, caller, image_id, name)
     as_json = prefers_json(request.headers, rendition.result.content_type if rendition.result else "image/*")
     rendition, applied = await _awaited(
         request, gateway, caller, rendition, name, for_remake=as_json and rendition.is_remaking(name)

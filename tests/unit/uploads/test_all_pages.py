@@ -2,10 +2,14 @@
 
 import pytest
 
-from tests.support.api.gateway import slug
+from common.domain.images.page_names import collapse_pages
+from common.domain.images.rendition import FailureCode
+from common.errors import PictureRefused
+from tests.support.api.gateway import ALICE, slug
 from tests.support.api.tickets import send, ticket
 from tests.support.by_path.documents import document_office
-from tests.support.by_path.pdf_sources import PDF
+from tests.support.by_path.pdf_sources import MANUAL, PDF
+from tests.support.by_path.sources import TellingRenderer, signed
 
 
 async def test_an_upload_gets_a_rendition_of_each_page():
@@ -51,3 +55,40 @@ async def test_a_ticket_makes_all_pages_only_if_its_issuer_asks():
 
         assert [len(each.json()["renditions"]) for each in (own, by_default, asked)] == [3, 1, 3]
         assert asked.json()["renditions"]["default-2"]["page"] == 2
+
+
+async def test_a_failed_page_is_named_and_the_others_are_made(monkeypatch):
+    render = TellingRenderer.render
+
+    async def refuse_page_two(self, source, target, processing, *arguments, **options):
+        if processing.page == 2:
+            raise PictureRefused(FailureCode.LIMIT_EXCEEDED, "It is too large.")
+        return await render(self, source, target, processing, *arguments, **options)
+
+    monkeypatch.setattr(TellingRenderer, "render", refuse_page_two)
+    async with document_office() as world:
+        image_id = (await world.upload(PDF, processing="page:all")).json()["id"]
+        image = (await world.get("/api/v1/images/{}", image_id, Prefer="wait=20", Accept="application/json")).json()
+
+        assert (image["status"], image["error"]["detail"]) == ("failed", "Page 2 has failed. It is too large.")
+        assert [each["status"] for each in image["renditions"].values()] == ["completed", "failed", "completed"]
+
+
+@pytest.mark.parametrize("steps", ["page:all", "@ocr"])
+async def test_a_single_picture_is_refused_with_advice(steps):
+    async with document_office(presets={"ocr": "page:all|flip"}) as world:
+        image = f"/api/v1/images/{await world.uploaded(content=PDF)}"
+
+        responses = [
+            await world.http.post(f"{image}/links", headers=ALICE, json={"processing": steps}),
+            await world.get(f"{image}/preview?processing={steps}"),
+            await world.http.get(signed(f"{MANUAL}?preset=ocr")),
+        ]
+
+        assert ["as in page:2" in each.json()["detail"] for each in responses] == [True] * 3
+
+
+def test_collapsing_undoes_only_whole_sets_of_pages():
+    names = {"a-1": "page:1|flip", "a-2": "page:2|flip", "b-1": "page:1", "c-1": "page:1", "c-2": "page:2|flip"}
+
+    assert list(collapse_pages(names, 2).items()) == [("a", "page:all|flip"), *list(names.items())[2:]]

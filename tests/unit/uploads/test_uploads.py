@@ -100,6 +100,7 @@ async def test_an_accepted_upload(world: World) -> None:
                 "hides": [],
                 "remaking": False,
                 "remake_error": None,
+                "page": None,
                 "focus_processing": None,
                 "links": {"self": f"{own}/renditions/default"},
             }
