@@ -54,6 +54,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     quality.bytes_,
     quality.crops,
     quality.redaction,
+    quality.ocr,
     rendering.accounts,
     service.memory,
     service.server,

@@ -8,6 +8,7 @@ import typer
 
 from bench import crops as cropping
 from bench import file_sizes, installed
+from bench import ocr as reading
 from bench import redaction as redacting
 from bench import weight as weighing
 from bench.commands import Out
@@ -41,6 +42,18 @@ def redaction(
             "name the folder that has WIDER_val and wider_face_val_bbx_gt.txt", param_hint="--photos"
         )
     redacting.run(out, photos, quick=quick)
+
+
+def ocr(
+    steps: Annotated[str, typer.Option(help="the processing that prepares each page")] = reading.STEPS,
+    pages: Annotated[int, typer.Option(min=1, help="how many pages of each kind")] = 8,
+    seed: Annotated[int, typer.Option(help="another one gives other words and shadows")] = 1,
+    out: Out = Path("bench-results"),
+) -> None:
+    """Which share of the words of faxes, photographed pages and scans Tesseract reads."""
+    if not shutil.which("tesseract"):
+        raise typer.BadParameter("install Tesseract first, as with: apt install tesseract-ocr")
+    reading.run(out, steps, pages, seed)
 
 
 def bytes_(

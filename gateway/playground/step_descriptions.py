@@ -51,6 +51,7 @@ _DISPLAY_ORDER = (
     "contrast",
     "saturation",
     "recolor",
+    "whiten",
     "sharpen",
     "blur",
     "pixelate",

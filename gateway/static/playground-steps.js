@@ -37,6 +37,8 @@ const LABELS = {
   mirror: "Flip horizontally",
   grayscale: "Black and white",
   recolor: "Colour effect",
+  whiten: "White paper",
+  dpi: "Resolution",
   overlay: "Colour or gradient",
   redact: "Hide",
   pad: "Canvas size",

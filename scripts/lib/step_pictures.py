@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from uuid import UUID
 
-from PIL import Image, ImageDraw
+from PIL import Image, ImageChops, ImageDraw
 
 from bench.rendering import render_file
 from common.domain.processings.processing import parse
@@ -27,6 +27,16 @@ def draw_mark(path: Path) -> None:
     mark.save(path)
 
 
+def draw_page(path: Path) -> None:
+    """Lines of text in a shadow."""
+    page = Image.new("RGB", (150, 100), "#e8e0cc")
+    ImageDraw.Draw(page).text(
+        (12, 10), "Invoice for repairs\n\nFront bumper   640.00\nHeadlight   385.50\nLabour   522.00", "black"
+    )
+    light = Image.linear_gradient("L").rotate(-90).resize(page.size).point(lambda level: 100 + level * 0.6)
+    ImageChops.multiply(page, light.convert("RGB")).save(path)
+
+
 def main() -> None:
     limits = Limits()
     with TemporaryDirectory() as folder:
@@ -36,7 +46,9 @@ def main() -> None:
         draw_mark(mark)
         scan = Path(folder, "scan.png")
         render_file(sample, scan, "dpi:150", limits)
-        originals = {"trim": framed, "dpi:100": scan}
+        page = Path(folder, "page.png")
+        draw_page(page)
+        originals = {"trim": framed, "dpi:100": scan, "whiten": page}
         for text, name in PICTURE.findall(PAGE.read_text()):
             target = PAGE.parent / name
             target.parent.mkdir(exist_ok=True)

@@ -17,7 +17,7 @@ from image_processor_client.steps import encode_quoted_texts
 BUILT_IN_STEP = re.compile(
     r"""
       resize | gr[ae]yscale | rotate | flip | mirror | blur | sharpen | crop | pad | trim | watermark | margin | corners
-    | brightness | contrast | saturation | pixelate | text | recolor | redact | overlay | dpi
+    | brightness | contrast | saturation | pixelate | text | recolor | redact | overlay | dpi | whiten
     | format | quality | background | frame | page | second | gamut | effort | max-bytes
     """,
     re.VERBOSE,

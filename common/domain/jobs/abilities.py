@@ -19,4 +19,4 @@ def of_plugin(step_name: str) -> str:
 
 # A worker takes a step that it doesn't know for a plugin's, and passes the job to a worker that reports that plugin.
 # So a worker reports the built-in steps that the last release lacks in that way too.
-NEW_STEPS = tuple(f"{of_plugin(name)} (built in)" for name in ("dpi",))
+NEW_STEPS = tuple(f"{of_plugin(name)} (built in)" for name in ("dpi", "whiten"))

@@ -24,6 +24,7 @@ from common.domain.steps.geometry import Rotate as Rotate
 from common.domain.steps.geometry import Trim as Trim
 from common.domain.steps.overlay import Overlay as Overlay
 from common.domain.steps.paper import Dpi as Dpi
+from common.domain.steps.paper import Whiten as Whiten
 from common.domain.steps.recolor import Recolor as Recolor
 from common.domain.steps.redact import Redact as Redact
 from common.domain.steps.step import Cost as Cost
@@ -58,5 +59,6 @@ STEPS: dict[str, type[Step]] = {
         Redact,
         Overlay,
         Dpi,
+        Whiten,
     )
 }

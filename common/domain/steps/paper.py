@@ -41,3 +41,11 @@ class Dpi(Step):
     @property
     def canonical(self) -> str:
         return f"{self.name}:{self.dots}"
+
+
+class Whiten(Step):
+    name = "whiten"
+    description = "Evens out the light on a photographed page, so that its paper is white."
+    examples = ("whiten",)
+    described_arguments = ()
+    cost = Cost(simd=40, stock=40, per_picture=20)

@@ -132,7 +132,7 @@ def test_a_plugin_keeps_the_name_of_any_new_built_in_step():
         assert parse("border:2").canonical == BORDER
 
 
-@pytest.mark.parametrize("name", ["redact", "second", "overlay"])
+@pytest.mark.parametrize("name", ["redact", "second", "overlay", "dpi", "whiten"])
 def test_a_plugin_keeps_a_name_that_the_service_took_later(name):
     with patch.multiple(Border, name=name, examples=(f"{name}:2",)), installed("Border"):
         assert parse(f"{name}:2").canonical == BORDER.replace("border", name)
