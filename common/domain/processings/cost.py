@@ -27,7 +27,7 @@ from common.domain.processings.reduced_decoding import (
     reduced_size,
 )
 from common.domain.processings.reduced_steps import on_reduced
-from common.domain.processings.resolution import at_known_resolution
+from common.domain.processings.resolution import at_known_resolution, likely_enlargement
 from common.domain.processings.vector_framing import split_at_drawing
 from common.domain.steps import Cost, Crop, Pad, Resize, Step, Trim, Watermark
 from common.domain.steps.arguments import MAX_SIDE
@@ -247,7 +247,8 @@ def _output_milliseconds(processing: Processing, output: Format, size: Size, fra
 def result_bytes(processing: Processing, input_format: Format, size: Size, frames: int) -> int:
     """Returns about how large the result's file may become. `size` and `frames` are the upload's."""
     fitting = _without_steps_for_other_page(processing.applied_to(input_format), size)
-    width, height = _largest_result_size(at_known_resolution(fitting, input_format, size), size)
+    resolved = at_known_resolution(fitting, input_format, size)
+    width, height = (side * likely_enlargement(resolved, size) for side in _largest_result_size(resolved, size))
     output = processing.output_format(input_format)
     if output.traits.is_cleaned:
         return min(int(width * height * output.traits.bytes_per_pixel), _MAX_CLEANED_BYTES)

@@ -6,8 +6,9 @@ from fractions import Fraction
 from typing import NamedTuple, cast
 
 from common.domain.processings.processing import Processing
-from common.domain.steps import Dpi, Fit, Resize, Rotate
+from common.domain.steps import Crop, Dpi, Fit, Resize, Rotate
 from common.domain.steps.arguments import whole_pixels
+from common.domain.steps.paper import MIN_DPI
 from common.domain.steps.tracing import Move, moves_of
 from common.formats import Format, Size
 
@@ -21,6 +22,8 @@ class Resolution(NamedTuple):
 
 # A PDF's page and an SVG are measured in CSS pixels.
 VECTOR_RESOLUTION = Resolution(96, 96)
+# The length of US Legal, which is more than that of A4 or Letter.
+_LONGEST_USUAL_INCHES = 14
 
 
 def at_resolution(processing: Processing, resolution: Resolution, size: Size) -> Processing:
@@ -49,6 +52,15 @@ def at_known_resolution(processing: Processing, kind: Format, size: Size) -> Pro
     if processing.dpi_index is None or not kind.is_drawn:
         return processing
     return at_resolution(processing.applied_to(kind), VECTOR_RESOLUTION, size)
+
+
+def likely_enlargement(processing: Processing, size: Size) -> float:
+    """Returns by how much `dpi` may enlarge each side of the result of a scan, if its paper is of a usual size."""
+    index = processing.dpi_index
+    if index is None or any(isinstance(step, Resize | Crop) for step in processing.steps[index:]):
+        return 1
+    lowest_resolution = max(MIN_DPI, max(size) / _LONGEST_USUAL_INCHES)
+    return max(1, cast(Dpi, processing.steps[index]).dots / lowest_resolution)
 
 
 def result_resolution(requested: Processing, drawn: Processing, size: Size) -> Resolution | None:

@@ -48,4 +48,4 @@ class Whiten(Step):
     description = "Evens out the light on a photographed page, so that its paper is white."
     examples = ("whiten",)
     described_arguments = ()
-    cost = Cost(simd=40, stock=40, per_picture=20)
+    cost = Cost(simd=60, stock=60, per_picture=20)

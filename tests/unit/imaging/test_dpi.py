@@ -1,15 +1,21 @@
 """The step `dpi`, the resolution that a result records, and gray files."""
 
 import io
+from unittest.mock import patch
 
 import pytest
 from PIL import Image
 
+from common.domain.jobs.abilities import NEW_STEPS
+from common.domain.processings.cost import render_seconds, result_bytes
 from common.domain.processings.hidden_areas import hidden_areas
 from common.domain.processings.processing import Processing, parse
 from common.domain.processings.size_limits import check_size
+from common.domain.steps import STEPS
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits
+from gateway.dialects import Original
+from gateway.dialects.canonical import canonical
 from worker.imaging.rendering import render
 from worker.pool.files import open_files
 
@@ -124,6 +130,37 @@ def test_the_gateway_knows_the_size_of_a_pdfs_page():
     assert check_size(parse("dpi:200"), Format.PDF, A4, 1, Limits()) == (1654, 2340)
     with pytest.raises(InvalidProcessing, match="9925 × 14038"):
         check_size(parse("dpi:1200"), Format.PDF, A4, 1, Limits())
+
+
+@pytest.mark.parametrize("kind", [Format.TIFF, Format.PDF])
+def test_the_estimate_of_a_result_counts_the_enlargement(kind):
+    at_300_dpi = result_bytes(parse("format:png"), kind, (2480, 3508), 1)
+
+    assert at_300_dpi <= result_bytes(parse("dpi:300|format:png"), kind, A4, 1) < 2 * at_300_dpi
+
+
+def test_the_gateway_lets_a_crop_reach_beyond_a_scan_that_may_grow():
+    steps = parse("dpi:300|crop:2000x3000+0+0")
+
+    assert check_size(steps, Format.TIFF, A4, 1, Limits()) == (2000, 3000)
+    assert result_bytes(steps, Format.TIFF, A4, 1) == result_bytes(Processing(), Format.TIFF, (2000, 3000), 1)
+    assert render_seconds(steps, Format.TIFF, A4, 1) > 0
+
+
+def test_a_url_by_path_keeps_the_steps_whose_size_it_cannot_know():
+    steps = parse("dpi:300|resize:794")
+
+    assert canonical(steps, Original(Format.PNG, A4)) == steps
+
+
+@pytest.mark.parametrize("step", ["dpi:300", "whiten"])
+def test_a_worker_without_the_step_asks_for_an_ability_that_this_release_reports(step):
+    older = {name: each for name, each in STEPS.items() if not step.startswith(name)}
+
+    with patch.dict(STEPS, older, clear=True), pytest.raises(InvalidProcessing) as refusal:
+        parse.__wrapped__(step)
+
+    assert f"{refusal.value.lacking} (built in)" in NEW_STEPS
 
 
 @pytest.mark.parametrize("kind", ["PNG", "PDF"])
