@@ -60,8 +60,8 @@ class Renditions:
     ) -> Rendition:
         """Makes one more picture from an image, and returns it when it is ready.
 
-        A rendition that already exists isn't made again. With `wait=False`, this returns the rendition as it is at
-        once, and an event tells when it is finished.
+        A rendition that already exists isn't made again. With `page:all`, this waits for all pages, which `pages` then
+        lists. With `wait=False`, it returns the rendition as it is at once, and an event tells when it is finished.
 
         Also raises ProcessingFailed if it can't be made, and NotFinished after `max_seconds`.
         """

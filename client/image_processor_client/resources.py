@@ -45,6 +45,8 @@ class Rendition(TypedDict):
 
     `hides` is what its steps hide, and those that a remake is about to give it. `focus_processing` is its steps with
     `fill:focus`, if it is remade whenever the image's focus changes.
+
+    A name with `page:all` stands for all of its pages. It has no `result`, and `page_names` lists their renditions.
     """
 
     status: Status
@@ -58,6 +60,7 @@ class Rendition(TypedDict):
     remaking: bool
     remake_error: Failure | None
     links: dict[str, str]
+    page_names: NotRequired[list[str]]
 
 
 class Page(Rendition):

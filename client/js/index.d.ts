@@ -53,6 +53,8 @@ export interface Rendition {
   remaking: boolean
   /** Why the last remake failed. */
   remake_error: Rendition["error"]
+  /** Only for a name with `page:all`, which has no `result` of its own: the renditions of its pages, in order. */
+  page_names?: string[]
 }
 
 /** One of the renditions that `page:all` has made. `download` takes its `name`. */
@@ -61,7 +63,7 @@ export interface Page extends Rendition {
   page: number
 }
 
-type TicketRendition = Omit<Rendition, "focus_processing" | "hides" | "remaking" | "remake_error">
+type TicketRendition = Omit<Rendition, "focus_processing" | "hides" | "remaking" | "remake_error" | "page_names">
 
 /** What a visitor with a ticket sees. `processing`, `attempts` and `result` are those of the first rendition. */
 export interface TicketImage extends Content, Omit<TicketRendition, "page"> {
@@ -100,9 +102,9 @@ export interface Image extends TicketImage {
   renditions: Record<string, Rendition>
   /** What its renditions hide, and a picture that you publish should too. */
   hides: Hidden[]
-  /** The renditions that hide all of that, each with the steps for a link. */
   /** Only in lists and events: how many pages of a long document `renditions` leaves out. */
   omitted_pages?: number
+  /** The renditions that hide all of that, each with the steps for a link. */
   hiding_renditions: Record<string, string>
   /** Why it pauses before a retry, and until when. */
   delay: { code: string; reason: string; until: string } | null

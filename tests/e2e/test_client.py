@@ -16,6 +16,7 @@ from PIL import Image
 from image_processor_client import ApiKey, AsyncClient, Client, LinkSigner, Password, ProcessingFailed, Refused
 from tests.support.api.clients import Either, either
 from tests.support.chaos.proxy import Proxy
+from tests.support.files.pdf_files import page, pdf
 from tests.support.files.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.support.running.stack import OneServer, Stack
@@ -309,3 +310,16 @@ def test_the_examples_of_its_page_work(stack: Stack, tmp_path: Path, monkeypatch
         script = tmp_path / f"example_{number}.py"
         script.write_text(example.replace("http://localhost:3000", stack.url))
         runpy.run_path(str(script), run_name="__main__")
+
+
+@on_each_stack
+async def test_all_pages_are_added_listed_and_downloaded(client):
+    image = await client.upload(pdf(page(size=(30, 15)), page(size=(60, 15))), processing="none")
+
+    added = await client.add_rendition(image["id"], "ocr", "page:all|format:png")
+
+    pages = await client.pages(image["id"], "ocr")
+    assert [each["name"] for each in pages] == added["page_names"] == ["ocr-1", "ocr-2"]
+    for each, width in zip(pages, (40, 80), strict=True):
+        with Image.open(io.BytesIO(await client.download(image["id"], each["name"]))) as picture:
+            assert picture.width == width
