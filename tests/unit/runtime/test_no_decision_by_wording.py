@@ -17,6 +17,8 @@ SEARCHES = {
 
 def is_text(node):
     match node:
+        case ast.Attribute(value=ast.Name(id="Hidden")):  # its DETAIL is a picture's
+            return False
         case ast.Attribute(attr=name) | ast.Subscript(slice=ast.Constant(value=name)) if name in TEXTS:
             return True
         case ast.Name(id=name):
