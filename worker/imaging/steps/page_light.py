@@ -11,6 +11,7 @@ Arrays of levels have the axes row, column and channel. Masks have one value for
 import math
 
 import numpy as np
+import numpy.ma  # `percentile` and `median` would import it later, which the sandbox forbids
 from numpy.typing import NDArray
 from PIL import Image
 
