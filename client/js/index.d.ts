@@ -71,7 +71,7 @@ export interface TicketImage extends Content, Omit<TicketRendition, "page"> {
   filename: string
   /** How many an animation has, and 1 for a still picture. Null if it isn't known. */
   frames: number | null
-  /** How many a PDF has. Null for a picture. */
+  /** How many a PDF or a TIFF of several pages has. Null for a picture. */
   pages: number | null
   /** A video's, in seconds. Null for other files. */
   duration: number | null

@@ -38,7 +38,7 @@ def measured_format(source: bytes | Path) -> Format | None:
 
 def file_format(source: bytes | Path) -> Format | None:
     """Does what `recognize` does, also for a file on disk. Blocks."""
-    if isinstance(source, bytes):
+    if not isinstance(source, Path):
         return recognize(source)
     with source.open("rb") as file:
         return recognize(FileWindow(file))

@@ -4,10 +4,11 @@ Other pages, and fields that say nothing about pixels, may be damaged or missing
 Source: TIFF 6.0, sections 2 (directories), 3 to 8 (fields), 10 and 11 (fax), 15 (tiles) and 22 (JPEG).
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 
-from common.errors import TooLarge
+from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Size
 from common.formats.exif import orientation_of
 from common.formats.header import FileBytes, Header, upright
@@ -163,10 +164,17 @@ def sizes_of_pages(data: FileBytes) -> tuple[tuple[Size, ...], tuple[Size, ...]]
     on_paper = []
     by_pixels = []
     for page in pages_of(data):
-        on_paper.append(_upright(size_on_paper(page), page) if page else (0, 0))
-        by_pixels.append(_upright(size_in(page), page) if page else (0, 0))
+        on_paper.append(_size_or_zeros(size_on_paper, page))
+        by_pixels.append(_size_or_zeros(size_in, page))
     first = _size_by_pixels(data, Directory(data))
     return tuple(on_paper), (first, *by_pixels[1:]) if first else ()
+
+
+def _size_or_zeros(size_of: Callable[[Directory], Size], page: Directory | None) -> Size:
+    if page:
+        with suppress(UnsupportedMedia):
+            return _upright(size_of(page), page)
+    return 0, 0
 
 
 def _size_by_pixels(data: FileBytes, first: Directory) -> Size | None:

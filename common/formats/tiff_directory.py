@@ -38,23 +38,23 @@ class Directory:
         self._end = start + 2 + _ENTRY_BYTES * entries
         self._start = start
         data.spend(entries)
-        table = data.take(start + 2, _ENTRY_BYTES * entries)
-        self._fields: dict[int, tuple[int, int, int]] = {}
-        for index, (tag, kind, count) in enumerate(struct.iter_unpack(f"{self.order}HHI4x", table)):
-            self._fields.setdefault(tag, (kind, count, start + 2 + _ENTRY_BYTES * index))
+        # Finding a late page reads every directory before it, so only the tags are unpacked here.
+        tags = data.unpack(f"{self.order}{entries * _ENTRY_BYTES // 2}H", start + 2)[:: _ENTRY_BYTES // 2]
+        places = range(start + 2, self._end, _ENTRY_BYTES)
+        self._entries: dict[int, int] = dict(zip(reversed(tags), reversed(places), strict=True))
 
     @property
     def is_empty(self) -> bool:
-        return not self._fields
+        return not self._entries
 
     def __contains__(self, tag: int) -> bool:
-        return tag in self._fields
+        return tag in self._entries
 
     def numbers(self, tag: int, max_count: int, default: tuple[int, ...] = ()) -> tuple[int, ...]:
         """Returns the first `max_count` numbers of a field."""
-        if tag not in self._fields:
+        if tag not in self._entries:
             return default
-        kind, count, _ = self._fields[tag]
+        kind, count, _ = self._field(tag)
         if kind not in _LAYOUTS:
             raise self._data.damaged(f"its field {tag} is not a number")
         at = self._values_at(tag, struct.calcsize(_LAYOUTS[kind]))
@@ -71,7 +71,7 @@ class Directory:
 
     def ratio(self, tag: int) -> float:
         """Returns a field's fraction or whole number, or 0 if it is missing or divided by zero."""
-        if tag not in self._fields or self._fields[tag][0] != _RATIONAL:
+        if tag not in self._entries or self._field(tag)[0] != _RATIONAL:
             return self.number(tag, 0)
         numerator, denominator = self._data.unpack(f"{self.order}II", self._values_at(tag, 8))
         return numerator / denominator if denominator else 0
@@ -81,9 +81,9 @@ class Directory:
 
         Returns no bytes if there is no such field.
         """
-        if tag not in self._fields:
+        if tag not in self._entries:
             return b""
-        kind, count, _ = self._fields[tag]
+        kind, count, _ = self._field(tag)
         value_bytes = struct.calcsize(_LAYOUTS.get(kind, "B"))
         at = self._values_at(tag, value_bytes)
         return self._data.content[at : at + min(count * value_bytes, max_count)]
@@ -108,8 +108,14 @@ class Directory:
                 return
             directory = Directory(self._data, start)
 
+    def _field(self, tag: int) -> tuple[int, int, int]:
+        """Returns the kind of a field's values, their number, and where its entry is."""
+        entry = self._entries[tag]
+        kind, count = struct.unpack(f"{self.order}HI", self._data.content[entry + 2 : entry + 8])
+        return kind, count, entry
+
     def _values_at(self, tag: int, value_bytes: int) -> int:
-        _, count, entry = self._fields[tag]
+        _, count, entry = self._field(tag)
         if count * value_bytes <= _INLINE_BYTES:
             return entry + 8
         return int(self._data.unpack(f"{self.order}I", entry + 8)[0])

@@ -55,16 +55,16 @@ def pages_of(data: FileBytes) -> Iterator[Directory | None]:
     A file without any page shows its first directory. Raises UnsupportedMedia if that one can't be read.
     """
     first = Directory(data)
-    page_size = None
+    page = None
     try:
         for directory in first.chain():
-            if _is_page(directory, page_size):
-                page_size = size_in(directory)
-                yield directory
+            if _is_page(directory, page):
+                page = directory
+                yield page
     except UnsupportedMedia:
-        yield None if page_size else first
+        yield None if page else first
     else:
-        if page_size is None:
+        if page is None:
             yield first
 
 
@@ -73,16 +73,19 @@ def size_in(directory: Directory) -> Size:
     return directory.number(_WIDTH), directory.number(_HEIGHT)
 
 
-def _is_page(directory: Directory, previous_page: Size | None) -> bool:
+def _is_page(directory: Directory, previous_page: Directory | None) -> bool:
+    """Raises UnsupportedMedia if the directory describes no picture."""
     flags = _optional(directory, _SUBFILE_FLAGS)
     if directory.is_empty or flags & _IS_MASK or _optional(directory, _PHOTOMETRIC) == _MASK:
         return False
     if flags & _IS_REDUCED or _optional(directory, _OLD_SUBFILE_TYPE) == _OLD_REDUCED:
         return False
+    if _WIDTH not in directory or _HEIGHT not in directory:
+        raise UnsupportedMedia("A directory of the TIFF has no size.")
     if previous_page is None or flags & _IS_PAGE or _PAGE_NUMBER in directory:
         return True
     # Some writers don't mark the levels of a pyramid.
-    return not (_TILE_WIDTH in directory and _is_level_of(size_in(directory), previous_page))
+    return not (_TILE_WIDTH in directory and _is_level_of(size_in(directory), size_in(previous_page)))
 
 
 def _is_level_of(size: Size, page: Size) -> bool:

@@ -3,11 +3,13 @@
 An SVG or a PDF is only measured: it is drawn later, when the steps are known.
 """
 
+import mmap
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
-from typing import Any
+from io import BytesIO
+from typing import Any, cast
 
 from PIL import Image
 
@@ -28,13 +30,26 @@ from worker.imaging.decoding.picture import Frame, VectorFrame
 from worker.imaging.pdf.pages import draw_page, measure_page
 from worker.imaging.svg.drawing import Drawing
 from worker.imaging.vector_steps import draw_vector
-from worker.pool.files import Files
+from worker.pool.files import Files, size_of
+
+_LEAST_MAPPED_BYTES = 1 << 20
 
 
 def parse_for(processing_text: str, options: RenderOptions) -> Processing:
     """Returns the processing, with what its decoder must know of the options."""
     processing = parse(processing_text)
     return replace(processing, original_size=options.original_size) if options.original_size else processing
+
+
+def read_source(files: Files, page: int | None) -> bytes:
+    """Returns the source's bytes. For a page of a long TIFF they are only mapped, so that no other page is copied."""
+    size_bytes = size_of(files.source)
+    if page is None or size_bytes < _LEAST_MAPPED_BYTES or isinstance(files.source, BytesIO):
+        return files.read_source()
+    mapped = mmap.mmap(files.source.fileno(), size_bytes, access=mmap.ACCESS_READ)
+    if recognize(mapped) is not Format.TIFF:
+        return files.read_source()
+    return cast(bytes, mapped)  # A TIFF's reader and decoder only take slices and views.
 
 
 def open_picture(
@@ -69,8 +84,8 @@ def measure(files: Files, processing_text: str, limits: Limits, options: RenderO
 
     It writes nothing.
     """
-    data = files.read_source()
     page = parse(processing_text).page or 1
+    data = read_source(files, page)
     kind = recognize(data)
     if kind is Format.TIFF:
         with damage_is_refused():

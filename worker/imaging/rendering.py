@@ -10,6 +10,7 @@ An animation's frames pass through one by one, so memory depends on their size, 
 import io
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice, repeat
 
 from PIL import Image
@@ -36,7 +37,7 @@ from worker.imaging.gamut import resolve_gamut, with_colours_in_p3
 from worker.imaging.lighter import Still, lightest, needs_png
 from worker.imaging.metadata.credit import Credit
 from worker.imaging.metadata.reading import Metadata
-from worker.imaging.opening import parse_for
+from worker.imaging.opening import parse_for, read_source
 from worker.imaging.output import Output
 from worker.imaging.placeholder import placeholder_of
 from worker.imaging.resolution import resolve_dpi
@@ -97,7 +98,7 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
     as_written = parse_for(processing_text, options)
     requested = as_written
     is_quick = options.is_quick and requested.effort is not Effort.HIGH
-    source = _read_source(files, limits, options.document_sha256, is_quick=is_quick)
+    source = _read_source(files, requested.page, limits, options.document_sha256, is_quick=is_quick)
 
     with damage_is_refused():
         requested = resolve_gamut(requested, source.data, limits)
@@ -123,9 +124,10 @@ def read_embedded(files: Files, _processing_text: str, _limits: Limits, _options
     return Metadata.read(data, kind).embedded() if kind else Embedded()
 
 
-def _read_source(files: Files, limits: Limits, document_sha256: str, *, is_quick: bool) -> _Source:
+def _read_source(files: Files, page: int | None, limits: Limits, document_sha256: str, *, is_quick: bool) -> _Source:
     """Reads the source, and frees the pixels that this process may still keep of another file."""
-    data = files.last.source(document_sha256, files.read_source) if files.last else files.read_source()
+    read = partial(read_source, files, page)
+    data = files.last.source(document_sha256, read) if files.last else read()
     if files.last:
         files.last.forget_unless(data)
     return _Source(files, data, limits, is_quick)

@@ -17,9 +17,8 @@ from common.formats.exif import PREFIX
 from common.formats.header import FileBytes, Header
 from common.formats.jpeg import SCAN, find_marker
 from common.formats.metadata_blocks import BlockKind, blocks_in
-from common.formats.tiff import HEIGHT, WIDTH
+from common.formats.tiff import HEIGHT, WIDTH, TiffHeader
 from common.formats.tiff_directory import Directory
-from common.formats.tiff_pages import find_page
 from worker.imaging.pdf.pages import measure_page
 
 # Cameras and editors write this when they don't know the resolution.
@@ -55,15 +54,15 @@ def resolve_dpi(requested: Processing, data: bytes, limits: Limits) -> Processin
     header = read_header(data, limits, page, requested.original_size)
     if header.kind.is_drawn:
         return at_resolution(requested.applied_to(header.kind), VECTOR_RESOLUTION, header.size)
-    resolution = _upright_resolution(FileBytes(header.kind, data, limits), header, page)
+    resolution = _upright_resolution(FileBytes(header.kind, data, limits), header)
     return at_resolution(requested, resolution, header.upright_size) if resolution else requested.without_dpi()
 
 
-def _upright_resolution(file: FileBytes, header: Header, page: int) -> Resolution | None:
+def _upright_resolution(file: FileBytes, header: Header) -> Resolution | None:
     """Returns the resolution of the decoded picture, or None if the file states no credible one."""
     is_tiff = header.kind is Format.TIFF
-    stated = _of_tiff_page(find_page(file, page), header.size) if is_tiff else _of_file(file)
-    exif = _first_exif(file)
+    stated = _of_tiff_page(header.directory, header.size) if isinstance(header, TiffHeader) else _of_file(file)
+    exif = file if is_tiff else _first_exif(file)
     if exif and _has_exposure(exif):  # A camera may write any number, because it can't know how large its subject is.
         return None
     if exif and not stated and not is_tiff:

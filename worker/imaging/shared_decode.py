@@ -22,7 +22,7 @@ from common.domain.processings.render_options import RenderOptions
 from common.domain.processings.size_limits import is_large_jpeg
 from common.formats import Format, Limits
 from common.formats.header import Header
-from common.formats.sniffing import sniff
+from common.formats.sniffing import SNIFFED_BYTES, sniff
 from worker.imaging.decoding import checked_header, damage_is_refused, frames_of
 from worker.imaging.decoding.picture import Frame, mapped
 from worker.imaging.gamut import resolve_gamut
@@ -83,7 +83,7 @@ def decode_or_share(
         if is_p3 == requested.keeps_gamut and resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
             return header, iter([Frame(image=resized)])
-    if files.last and sniff(data) in _KEPT_FORMATS:
+    if files.last and sniff(data[:SNIFFED_BYTES]) in _KEPT_FORMATS:
         header = checked_header(data, requested, limits)
         if header.frames == 1 and header.size[0] * header.size[1] >= _LEAST_KEPT_PIXELS:
             frame = files.last.decoded(

@@ -72,7 +72,7 @@ def read_frame_stride(arguments: list[str]) -> int:
 
 def _page(arguments: list[str]) -> int:
     if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
-        raise InvalidProcessing("takes the number of a PDF's page, counted from 1, as in page:2, or all.")
+        raise InvalidProcessing("takes the number of a document's page, counted from 1, as in page:2, or all.")
     return within(int(arguments[0]), "the page", 1, MAX_PAGE)
 
 

@@ -2,6 +2,7 @@
 
 import random
 import struct
+import tracemalloc
 from contextlib import suppress
 
 import pytest
@@ -66,6 +67,19 @@ def test_the_page_at_which_a_file_is_cut_off_counts_and_fails(tmp_path):
     assert image(tmp_path, content, "page:2|flip").size == (60, 20)
     failure = refusal(tmp_path, content, "page:3")
     assert (failure.failure_code, "cut off at page 3" in failure.detail) == (FailureCode.CORRUPT_IMAGE, True)
+
+
+def test_a_page_is_rendered_without_a_copy_of_the_others(tmp_path):
+    content = tiff_of(page((3000, 3000)), page(level=20))
+    image(tmp_path, THREE_PAGES, "page:2|format:png")  # imports what it needs
+
+    tracemalloc.start()
+    result = image(tmp_path, content, "page:2|dpi:200|format:png")
+    _, peak_bytes = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+
+    assert result.size == (40, 30)
+    assert peak_bytes < len(content) / 4
 
 
 def test_a_later_page_never_begins_from_the_shared_picture():
