@@ -191,7 +191,7 @@ def warning_for_person(upload: Upload) -> str | None:
     if upload["content_type"].startswith("video/"):
         return "This is a video, and the page shows only one frame."
     if (upload["pages"] or 1) > 1:
-        return f"This PDF has {upload['pages']} pages, and the page shows only the first."
+        return f"This document has {upload['pages']} pages, and the page shows only the first."
     if (upload["frames"] or 1) > 1:
         return f"This file has {upload['frames']} frames, and the page may not show them all."
     count = upload["pages"] if upload["content_type"] == "application/pdf" else upload["frames"]

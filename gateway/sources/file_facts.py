@@ -40,7 +40,7 @@ from gateway.sources.unsigned_budget import Visitor, VisitorBill
 # the picture, and imgproxy always applies it.
 _FORMATS_WITH_EXIF_ORIENTATION = (Format.JPEG, Format.PNG, Format.WEBP, Format.TIFF)
 
-_FactName = Literal["orientation", "is photo", "is stretched"]
+_FactName = Literal["orientation", "is photo", "is stretched", "pages"]
 
 
 class _FactRequest(NamedTuple):
@@ -91,6 +91,15 @@ class FileFacts:
         Raises FileLost, and what `located_original` does.
         """
         return bool(await self._cached_or_read(upload, "is stretched"))
+
+    async def with_pages(self, upload: Viewed) -> Viewed:
+        """Returns the upload with its `pages`, also if it was stored without them.
+
+        Raises FileLost, and what `located_original` does.
+        """
+        if not upload.has_uncounted_pages:
+            return upload
+        return replace(upload, pages=await self._cached_or_read(upload, "pages"))
 
     async def at_page(self, upload: Viewed, page: int, visitor: Visitor) -> Viewed:
         """Returns the upload with the width and height of this page, if it is a document, and else unchanged.
@@ -145,6 +154,8 @@ class FileFacts:
         async with self._limits.transfers.slot(payer):
             if fact.name == "orientation":
                 value = (await self._read_header(upload, payer)).orientation
+            elif fact.name == "pages":
+                value = (await self._read_header(upload, payer)).pages or 1
             elif fact.name == "is stretched":
                 pixel_sizes = (await self._read_header(upload, payer)).pixel_sizes
                 value = bool(pixel_sizes) and pixel_sizes[0] != upload.size_to_keep

@@ -160,6 +160,7 @@ class SourcePictures:
         visitor = Visitor(request.source, attempt.url.is_signed, client.address)
         originals = await self._find_originals(client, attempt, visitor)
         try:
+            originals = await self._with_pages(request, originals)
             await check_areas_in_place(self.facts, request, originals.image.upload)
             if request.options.description:
                 subject = ImageToDescribe(originals.image.upload, request, visitor, originals.is_new_image)
@@ -236,6 +237,15 @@ class SourcePictures:
         # An image's id contains the time at which the image was added.
         is_new_image = attempt.began <= time_of(image.upload.id) <= time.time()
         return _Originals(image, marks, is_new_image)
+
+    async def _with_pages(self, request: ParsedRequest, originals: _Originals) -> _Originals:
+        """Counts an older TIFF's pages if the URL asks for a later one. `read-embedded` can't reach every copy."""
+        description = request.options.description
+        page = (description.page if description else None) or request.options.page
+        if page == 1:
+            return originals
+        upload = await self.facts.with_pages(originals.image.upload)
+        return originals._replace(image=originals.image._replace(upload=upload))
 
     async def _choose_variants(
         self, client: Client, request: ParsedRequest, visitor: Visitor, originals: _Originals

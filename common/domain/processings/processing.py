@@ -257,7 +257,7 @@ class Processing:
         if page > 1 and pages is None and not input_format.traits.is_measured:
             raise InvalidProcessing(
                 f"the pages of this {input_format.name} haven't been counted yet. Ask the operator to run "
-                "`image-processor read-embedded`, or to purge its path if it comes from a source's origin.",
+                "`image-processor read-embedded`.",
                 step=f"page:{page}",
             )
         if pages and page > pages:

@@ -3,7 +3,7 @@
 from common.domain.images.image import Image
 from common.domain.steps import Step
 from common.domain.visibility.hiding import PARTS, Binding, path_bindings_of
-from common.domain.visibility.uncovering import dropped_step
+from common.domain.visibility.uncovering import dropped_step, size_at_path
 
 
 def uncovered_by_names(before: Image, after: Image) -> Step | None:
@@ -16,7 +16,7 @@ def uncovered_by_names(before: Image, after: Image) -> Step | None:
     for steps_of in (_present_steps, _awaited_steps):
         kept = steps_of(after)
         for processing in steps_of(before):
-            if step := dropped_step(Binding(processing, PARTS), kept, (before.width, before.height)):
+            if step := dropped_step(Binding(processing, PARTS), kept, size_at_path(before)):
                 return step
     return None
 

@@ -76,9 +76,14 @@ def uncovered_at_path(image: Image, stored: Image) -> Step | None:
         steps = [step for processing in successors for step in hiding_steps(processing)]
         kinds -= hidden_by(step for step in steps if not isinstance(step, Watermark))
     for processing, hides in path_bindings_of(stored):
-        if step := dropped_step(Binding(processing, hides & kinds), successors, size):
+        if step := dropped_step(Binding(processing, hides & kinds), successors, size_at_path(stored)):
             return step
     return None
+
+
+def size_at_path(image: Image) -> Size | None:
+    """Returns the size of all that the image's path shows, or None for several pages, whose sizes may differ."""
+    return None if (image.pages or 1) > 1 else (image.width, image.height)
 
 
 def hides_more_of_same_file(image: Image, former: Image) -> bool:
@@ -107,7 +112,7 @@ def _successions(image: Image, stored: Image) -> Iterator[tuple[Rendition, froze
             yield stored.first, EVERYTHING, [asked[name]]
 
 
-def dropped_step(binding: Binding, processings: Sequence[str], size: Size) -> Step | None:
+def dropped_step(binding: Binding, processings: Sequence[str], size: Size | None) -> Step | None:
     """Returns a step of the binding that none of these canonical processings keeps. `size` is the original's."""
     bound = [step for step in hiding_steps(binding.processing) if step.hides in binding.hides]
     if not bound or binding.processing in processings:
@@ -126,8 +131,8 @@ def dropped_step(binding: Binding, processings: Sequence[str], size: Size) -> St
     return None
 
 
-def _size_if_known(size: Size, *processings: Processing) -> Size | None:
-    """Returns None for a PDF's later page, because only a worker learns its size."""
+def _size_if_known(size: Size | None, *processings: Processing) -> Size | None:
+    """Returns None for a later page, because only a worker learns its size."""
     return None if any((each.page or 1) > 1 for each in processings) else size
 
 

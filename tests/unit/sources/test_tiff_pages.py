@@ -1,6 +1,7 @@
 """A TIFF's pages, on fakes: in the API, and in the URLs of sources."""
 
 from contextlib import asynccontextmanager
+from unittest.mock import patch
 
 import pytest
 
@@ -9,10 +10,13 @@ from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
+from common.formats.header import Header
 from tests.support.api.gateway import ALICE, slug
 from tests.support.by_path.pdf_sources import office
 from tests.support.by_path.sources import made, shown, signed
 from tests.support.files.tiff_documents import THREE_PAGES, page, tiff_of
+from worker.renders.render_slots import RenderSlots
+from worker.upkeep.read_embedded import EmbeddedReader
 
 ONE_PAGE = tiff_of(page())
 FAX = "/s/shop/fax.tif"
@@ -87,3 +91,27 @@ async def test_all_pages_with_the_same_area_hide_as_much_as_the_first():
 
         refused = await world.upload(THREE_PAGES, rendition="p=page:all|redact:5x5+20+2")
         assert "page 3" in refused.json()["detail"]
+
+
+async def test_a_tiff_that_was_stored_without_its_pages_gets_them():
+    async with with_fax(pdf=True) as world:
+        with patch.object(Header, "pages", None):
+            image_id = await world.uploaded(content=THREE_PAGES, processing="none")
+            await shown(world, FAX)
+        url = f"/api/v1/images/{image_id}"
+        refused = await world.http.put(f"{url}/renditions/two", headers=ALICE, json={"processing": "page:2"})
+        assert "read-embedded" in refused.json()["detail"]
+        assert await shown(world, f"{FAX}?page=2&fm=png") == made(THREE_PAGES, "page:2|format:png")
+
+        await EmbeddedReader(world.ports, world.renderer, RenderSlots(1)).read_due_files()
+
+        assert (await world.get(url)).json()["pages"] == 3
+
+
+async def test_a_replacement_must_hide_as_much_on_pages_of_any_size():
+    async with with_fax() as world:
+        await world.uploaded(content=THREE_PAGES, key="fax", processing="redact:6x6+4+4")
+
+        # This covers the area on the first page, but not on the wider second.
+        response = await world.upload(THREE_PAGES, key="fax", replace="true", processing="resize:80|redact:20x20+6+6")
+        assert slug(response) == (409, "would-uncover")
