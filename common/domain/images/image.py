@@ -17,7 +17,6 @@ from common.domain.images.labels import Labels
 from common.domain.images.page_names import page_in, page_processings
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
-from common.formats import Format, Size
 
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
@@ -28,6 +27,7 @@ RENDITION_BYTES = 8192
 # The rows of this many renditions don't count towards an owner's quota.
 FREE_RENDITIONS = 1000
 TRASH_DAYS = 30
+_TIFF = "image/tiff"
 DEFAULT_MAX_RENDITIONS = 100
 
 
@@ -108,12 +108,12 @@ class Original:
     @property
     def has_uncounted_pages(self) -> bool:
         """Whether it is a TIFF that was stored without its number of pages."""
-        return self.pages is None and self.content_type == Format.TIFF
+        return self.pages is None and self.content_type == _TIFF
 
     @property
-    def size_to_keep(self) -> Size | None:
+    def size_to_keep(self) -> tuple[int, int] | None:
         """The size that a worker must be told, because it could measure a TIFF in two ways. None for other files."""
-        return (self.width, self.height) if self.content_type == Format.TIFF else None
+        return (self.width, self.height) if self.content_type == _TIFF else None
 
     @property
     def is_copy(self) -> bool:
