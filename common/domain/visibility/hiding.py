@@ -10,6 +10,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from common.domain.images.image import Image
+from common.domain.images.page_names import for_all_pages, page_in
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import parse
 from common.domain.steps import Hidden, Step
@@ -100,9 +101,21 @@ def path_bindings_of(image: Image) -> tuple[Binding, ...]:
 
 
 def _bindings(counted: Mapping[str, frozenset[Hidden]]) -> tuple[Binding, ...]:
-    """Returns the processings that hide one of the kinds that count for them."""
-    bindings = [Binding(text, hidden_by(hiding_steps(text)) & kinds) for text, kinds in counted.items()]
-    return tuple(binding for binding in bindings if binding.hides)
+    """Returns the processings that hide one of the kinds that count for them.
+
+    Later pages with the same steps bind alike, so the first of them stands for all. Callers compare each binding with
+    each rendition, which would otherwise take the square of a document's length.
+    """
+    bindings: dict[tuple[str, frozenset[Hidden]], Binding] = {}
+    for text, kinds in counted.items():
+        if hidden := hidden_by(hiding_steps(text)) & kinds:
+            bindings.setdefault((alike_on_later_pages(text), hidden), Binding(text, hidden))
+    return tuple(bindings.values())
+
+
+def alike_on_later_pages(processing: str) -> str:
+    """Returns a text that the same steps share on all pages but the first, whose size alone is known."""
+    return for_all_pages(processing) if (page_in(processing) or 1) > 1 else processing
 
 
 def bindings_of(image: Image) -> list[Binding]:

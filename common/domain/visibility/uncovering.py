@@ -16,6 +16,7 @@ from common.domain.visibility.hiding import (
     EVERYTHING,
     PARTS,
     Binding,
+    alike_on_later_pages,
     bindings_of,
     hidden_by,
     hiding_steps,
@@ -97,11 +98,12 @@ def hides_more_of_same_file(image: Image, former: Image) -> bool:
 def _successions(image: Image, stored: Image) -> Iterator[tuple[Rendition, frozenset[Hidden], Sequence[Rendition]]]:
     """Yields each stored rendition, what must stay hidden of it, and the new renditions of which one has to do that."""
     asked = image.named()
+    distinct = list({alike_on_later_pages(each.processing): each for each in image.renditions}.values())
     for name, old in stored.named().items():
         if name in asked:
             yield old, EVERYTHING, [asked[name]]
         else:
-            yield old, PARTS, image.renditions
+            yield old, PARTS, distinct
     if stored.first is None:
         return
 

@@ -1,9 +1,12 @@
 """`page:all` in an upload, a ticket and a preset, on fakes."""
 
+from uuid import UUID
+
 import pytest
 
 from common.domain.images.page_names import collapse_pages
 from common.domain.images.rendition import FailureCode
+from common.domain.visibility.hiding import bindings_of
 from common.errors import PictureRefused
 from tests.support.api.gateway import ALICE, slug
 from tests.support.api.tickets import send, ticket
@@ -92,3 +95,12 @@ def test_collapsing_undoes_only_whole_sets_of_pages():
     names = {"a-1": "page:1|flip", "a-2": "page:2|flip", "b-1": "page:1", "c-1": "page:1", "c-2": "page:2|flip"}
 
     assert list(collapse_pages(names, 2).items()) == [("a", "page:all|flip"), *list(names.items())[2:]]
+
+
+async def test_later_pages_with_the_same_area_bind_as_one():
+    async with document_office(pages=30) as world:
+        image = (await world.upload(PDF, processing="page:all|redact:9x9+1+1")).json()
+        bindings = bindings_of(await world.images.get(UUID(image["id"])))
+
+        assert [each.processing for each in bindings] == ["page:1|redact:9x9+1+1", "page:2|redact:9x9+1+1"]
+        assert list(image["hiding_renditions"]) == list(image["renditions"])
