@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from uuid import UUID
 
+from common.domain.images.all_pages import check_page_count, name_taken
 from common.domain.images.image import Image, Priority
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.page_edits import edit_each_page
-from common.domain.images.page_names import check_page_count, count_pages, is_page, name_taken
+from common.domain.images.page_names import count_pages, is_page
 from common.domain.images.remake import restart
 from common.domain.images.rendition import AskedBy, Rendition
 from common.domain.processings.processing import Processing, parse

@@ -8,11 +8,12 @@ Each function runs in the transaction that stores the rendition. So a request th
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from common.domain.images.all_pages import check_page_count, check_stands_for_no_pages
 from common.domain.images.focus_followers import catch_up_with_focus
 from common.domain.images.hiding_content import check_can_follow_now, check_uncovers_nothing, request_hiding_content
 from common.domain.images.image import Image
 from common.domain.images.image_edit import ImageEdit, cancel_remake_of, give_name
-from common.domain.images.page_names import check_page_count, check_stands_for_no_pages, count_pages, is_page
+from common.domain.images.page_names import count_pages, is_page
 from common.domain.images.remake import request_content
 from common.domain.images.rendition import Priority, Rendition
 from common.domain.visibility.bound_by_names import uncovered_by_names

@@ -16,8 +16,8 @@ from common.domain.accounts.payer import ANY_TICKET_HOLDER, Party, Payer
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import Ticket, hash_of
 from common.domain.confirmed_reads import confirmed_reads
+from common.domain.images.all_pages import expand_pages
 from common.domain.images.image import DEFAULT_NAME, Image
-from common.domain.images.page_names import expand_pages
 from common.domain.images.rendition import AskedBy
 from common.domain.images.upload_options import stored_options
 from common.errors import ImageNotFound, InvalidTicket, QuotaExceeded, RateLimited, Unavailable

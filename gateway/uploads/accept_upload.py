@@ -9,11 +9,11 @@ from datetime import UTC, datetime
 from uuid import UUID
 
 from common.domain.ids import uuid7
+from common.domain.images.all_pages import expand_pages
 from common.domain.images.embedded import NOTHING_EMBEDDED
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import DEFAULT_NAME, Image, Upload
 from common.domain.images.key_state import holding
-from common.domain.images.page_names import expand_pages
 from common.domain.images.rendition import Measured
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Lane

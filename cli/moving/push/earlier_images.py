@@ -6,8 +6,9 @@ know that it was made of this file.
 
 from collections.abc import Iterable
 
+from common.domain.images.all_pages import at_page
 from common.domain.images.label_checks import checked_window
-from common.domain.images.page_names import at_page, stands_for_pages
+from common.domain.images.page_names import stands_for_pages
 from common.domain.images.window import ALWAYS, Window
 from common.domain.processings.processing import parse
 from common.domain.visibility.hiding import PARTS, Binding

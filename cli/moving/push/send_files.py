@@ -24,7 +24,7 @@ from cli.moving.refused_names import detecting_refused_name
 from cli.running import finishes
 from common.domain.images.image import DEFAULT_NAME
 from common.domain.images.label_checks import folded
-from common.domain.images.page_names import number_of, pages_of
+from common.domain.images.page_names import number_of, page_in, pages_of
 from common.domain.images.rendition import FailureCode
 from common.domain.images.window import ALWAYS, Window
 from common.domain.processings.processing import DEFAULT
@@ -208,7 +208,7 @@ class _PushRun:
     def _has_chosen_pages(self, image: Image, results: Iterable[str]) -> bool:
         """Returns whether the user's steps say which of a document's pages they want."""
         has_all_pages = any(name not in self._options.renditions for name in results)
-        return has_all_pages or any(each["page"] for each in image["renditions"].values())
+        return has_all_pages or any(page_in(each["processing"]) for each in image["renditions"].values())
 
     def _is_skipped(self, source: FoundFile, kind: Format | None) -> bool:
         """Returns whether to skip a file: it is no picture, or is a result of `push`. A named file is never skipped."""

@@ -10,12 +10,12 @@ from typing import Literal
 from cli.pictures.renditions.page_tasks import steps_of_pages
 from cli.pictures.renditions.report import FAILED_REPLACEMENT
 from cli.pictures.renditions.selection import Selection
+from common.domain.images.all_pages import at_page
 from common.domain.images.focus_followers import text_for
 from common.domain.images.hiding_content import has_to_follow
 from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
 from common.domain.images.page_edits import page_views
-from common.domain.images.page_names import at_page
 from common.domain.images.step_losses import loss_from
 from common.domain.processings.processing import Processing
 from common.domain.visibility.missed_areas import check_new_areas

@@ -10,8 +10,9 @@ from dataclasses import replace
 from functools import partial
 
 from cli.pictures.renditions.task import ImageChanged, Task
+from common.domain.images.all_pages import pages_for
 from common.domain.images.image import Image
-from common.domain.images.page_names import number_of, pages_for, pages_of
+from common.domain.images.page_names import number_of, pages_of
 from common.domain.processings.processing import Processing
 from common.errors import ImageProcessorError, TryLater
 from gateway.images.add_rendition import RenditionPolicy

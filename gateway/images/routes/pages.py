@@ -7,8 +7,9 @@ from uuid import UUID
 from fastapi import Request, Response
 
 from common.domain.accounts.principal import Principal
+from common.domain.images.all_pages import pages_for
 from common.domain.images.image import Image, Priority
-from common.domain.images.page_names import pages_for, pages_of
+from common.domain.images.page_names import pages_of
 from common.domain.images.rendition import ImageStatus
 from common.domain.processings.processing import Processing
 from common.errors import ImageNotFound, NoSuchRendition

@@ -7,8 +7,8 @@ from fastapi import APIRouter, Path, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
 from common.domain.accounts.principal import Principal
+from common.domain.images.all_pages import at_page
 from common.domain.images.image import Priority
-from common.domain.images.page_names import at_page
 from common.domain.images.rendition import Rendition
 from common.domain.images.upload_options import NAME, check_name, checked_priority
 from common.domain.processings.presets import names_preset

@@ -11,8 +11,8 @@ from cli.moving.push.report import PushReport
 from cli.moving.push.send_files import PushOptions, push
 from common.domain.processings.processing import DEFAULT
 
-RENDITION = {"result": {"content_type": "image/jpeg", "url": "link"}, "hides": []}
-IMAGE = {"id": "one", "renditions": {"default": RENDITION}, "public_from": None, "public_until": None}
+RENDITION = {"processing": "flip", "result": {"content_type": "image/jpeg", "url": "link"}, "hides": []}
+IMAGE = {"id": "one", "pages": None, "renditions": {"default": RENDITION}, "public_from": None, "public_until": None}
 
 
 def _save(_image_id, path, _name):
