@@ -66,7 +66,7 @@ def _small_copy(image: Image.Image) -> NDArray[np.uint8]:
     factor = max(1, round(math.sqrt(image.width * image.height / _SMALL_PIXELS)))
     pixels = np.atleast_3d(np.asarray(image.reduce(factor)))
     if image.mode.endswith("A"):
-        return pixels[..., :-1] * (pixels[..., -1:] >= 128)
+        return np.where(pixels[..., -1:] >= 128, pixels[..., :-1], 0)
     return pixels
 
 
@@ -150,7 +150,7 @@ def _filled(cells: Levels, known: Mask) -> Levels:
         Image.fromarray(channel).resize((columns, rows), Image.Resampling.BILINEAR, (0, 0, columns / 2, rows / 2))
         for channel in np.moveaxis(coarse, 2, 0)
     ]
-    return np.where(known[..., None], cells, np.dstack(channels))
+    return np.where(known[..., None], cells, np.dstack([np.asarray(channel) for channel in channels]))
 
 
 def _halved(cells: Levels) -> Levels:
