@@ -67,7 +67,7 @@ def save_photo(page: Image.Image, path: Path, chance: random.Random) -> None:
     reflected = 0.15 + 0.85 * np.asarray(sharp.filter(ImageFilter.GaussianBlur(0.7))) / 255
     paper = np.array([chance.uniform(215, 240), chance.uniform(205, 225), chance.uniform(185, 225)])
     noise = np.random.default_rng(chance.getrandbits(32)).normal(0, 3, reflected.shape)
-    levels = np.atleast_3d(reflected * _light(sharp.size, chance)) * paper + noise[..., None]
+    levels = np.atleast_3d(reflected * _light(sharp.size, chance)) * paper + np.atleast_3d(noise)
     Image.fromarray(levels.clip(0, 255).astype(np.uint8)).save(path, "JPEG", quality=85, dpi=(72, 72))
 
 
