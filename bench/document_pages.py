@@ -92,7 +92,7 @@ CASES = (
 )
 
 
-def run(out: Path, pages: int) -> None:
+def run(out: Path, pages: int, max_pdftoppm_pages: int) -> None:
     console = Console(width=140)
     rows = []
     with (
@@ -101,23 +101,30 @@ def run(out: Path, pages: int) -> None:
     ):
         for case in CASES:
             _ours(system, case, case.make(WARM_UP_PAGES))
-            rows += [_compare(system, case, count) for count in (pages // 10, pages)]
+            for count in (pages // 10, pages):
+                is_alone = case.rival.startswith("pdftoppm") and count > max_pdftoppm_pages
+                rows.append(_compare(system, case, count, is_alone=is_alone))
 
     titles = ("pages", "theirs", "ours", "ours ÷ theirs", "our services", "the busier worker's share")
     table = Table("document", "beside", *(Column(title, justify="right") for title in titles), title="CPU seconds")
     for row in rows:
-        seconds = (f"{row[key]:.2f}" for key in ("their_seconds", "seconds", "ratio", "service_seconds"))
+        seconds = (
+            f"{row[key]:.2f}" if key in row else "not run"
+            for key in ("their_seconds", "seconds", "ratio", "service_seconds")
+        )
         table.add_row(row["document"], row["rival"], str(row["pages"]), *seconds, f"{row['busier_share']:.0%}")
     show(console, out, "pages", [table])
     console.print(f"Written: {write_rows(out, 'pages', rows)}")
 
 
-def _compare(system: Running, case: _Case, pages: int) -> dict[str, Any]:
+def _compare(system: Running, case: _Case, pages: int, *, is_alone: bool) -> dict[str, Any]:
     content = case.make(pages)
-    theirs = _theirs(case, content, pages)
     ours = _ours(system, case, content)
-    about = {"document": case.name, "rival": case.rival.split()[0], "pages": pages}
-    return about | ours | {"their_seconds": theirs, "ratio": ours["seconds"] / theirs}
+    row = {"document": case.name, "rival": case.rival.split()[0], "pages": pages} | ours
+    if is_alone:
+        return row
+    theirs = _theirs(case, content, pages)
+    return row | {"their_seconds": theirs, "ratio": ours["seconds"] / theirs}
 
 
 def _theirs(case: _Case, content: bytes, pages: int) -> float:

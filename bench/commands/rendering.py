@@ -85,12 +85,13 @@ def posters(
 
 def pages(
     count: Annotated[int, typer.Option(min=20, max=1000, help="pages of the long documents")] = 200,
+    max_pdftoppm_pages: Annotated[int, typer.Option(help="leaves pdftoppm, which is slow, out for more pages")] = 1000,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time of every page of a PDF and of a fax, beside pdftoppm and vips."""
     if not shutil.which("pdftoppm") or not shutil.which("vips"):
         raise typer.BadParameter("this needs pdftoppm and vips on the PATH (Debian's poppler-utils and libvips-tools)")
-    document_pages.run(out, count)
+    document_pages.run(out, count, max_pdftoppm_pages)
 
 
 def costs(

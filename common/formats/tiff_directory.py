@@ -36,7 +36,7 @@ class Directory:
             (start,) = data.unpack(f"{self.order}I", 4)
         (entries,) = data.unpack(f"{self.order}H", start)
         self._end = start + 2 + _ENTRY_BYTES * entries
-        self._start = start
+        self.start = start
         data.spend(entries)
         # Finding a late page reads every directory before it, so only the tags are unpacked here.
         tags = data.unpack(f"{self.order}{entries * _ENTRY_BYTES // 2}H", start + 2)[:: _ENTRY_BYTES // 2]
@@ -100,7 +100,7 @@ class Directory:
         seen = set()
         while True:
             yield directory
-            seen.add(directory._start)
+            seen.add(directory.start)
             if directory._end + _INLINE_BYTES > self._data.size:
                 return  # some writers leave out the last directory's link
             (start,) = self._data.unpack(f"{self.order}I", directory._end)

@@ -7,7 +7,9 @@ Source: TIFF 6.0, sections 2 (directories) and 8 (NewSubfileType).
 """
 
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass
 
 from common.errors import InvalidProcessing, UnsupportedMedia
 from common.formats import Size
@@ -28,15 +30,37 @@ _PAGE_NUMBER = 297
 _TILE_WIDTH = 322
 
 
+@dataclass(slots=True)
+class KeptDocument:
+    """A file whose pages are read one after the other. `page_starts` has the directories of a TIFF's pages."""
+
+    content: bytes
+    page_starts: list[int] | None = None
+
+
+_KEPT: ContextVar[KeptDocument | None] = ContextVar("kept_document", default=None)
+
+
+@contextmanager
+def remembering_pages(document: KeptDocument | None) -> Iterator[None]:
+    """Lets `find_page` follow this document's chain only once, instead of once for each page."""
+    with _KEPT.set(document):
+        yield
+
+
 def count_pages(data: FileBytes) -> int:
     return sum(1 for _ in pages_of(data))
 
 
 def find_page(data: FileBytes, number: int) -> Directory:
-    """Returns the directory of a page, counted from 1. It reads no later directory.
+    """Returns the directory of a page, counted from 1. It reads no later directory, except of a KeptDocument.
 
     Raises InvalidProcessing if there are fewer pages, and UnsupportedMedia if the page can't be read.
     """
+    known_starts = _known_starts(data)
+    if number <= len(known_starts):
+        return Directory(data, known_starts[number - 1])
+
     count = 0
     for count, page in enumerate(pages_of(data), 1):
         if count < number:
@@ -47,6 +71,17 @@ def find_page(data: FileBytes, number: int) -> Directory:
             )
         return page
     raise InvalidProcessing(f"the TIFF's last page is {count}.", step=f"page:{number}")
+
+
+def _known_starts(data: FileBytes) -> list[int]:
+    document = _KEPT.get()
+    if document is None or document.content is not data.content:
+        return []
+    if document.page_starts is None:
+        # With steps of its own, so that later pages don't use up those of the page that is being read.
+        pages = pages_of(FileBytes(data.kind, data.content, data.limits))
+        document.page_starts = [page.start for page in pages if page is not None]
+    return document.page_starts
 
 
 def pages_of(data: FileBytes) -> Iterator[Directory | None]:

@@ -98,7 +98,7 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
     as_written = parse_for(processing_text, options)
     requested = as_written
     is_quick = options.is_quick and requested.effort is not Effort.HIGH
-    source = _read_source(files, requested.page, limits, options.document_sha256, is_quick=is_quick)
+    source = _read_source(files, requested.page, limits, is_quick=is_quick)
 
     with damage_is_refused():
         requested = resolve_gamut(requested, source.data, limits)
@@ -124,7 +124,7 @@ def read_embedded(files: Files, _processing_text: str, _limits: Limits, _options
     return Metadata.read(data, kind).embedded() if kind else Embedded()
 
 
-def _read_source(files: Files, page: int | None, limits: Limits, document_sha256: str, *, is_quick: bool) -> _Source:
+def _read_source(files: Files, page: int | None, limits: Limits, *, is_quick: bool) -> _Source:
     """Reads the source, and frees the pixels that this process may still keep of another file."""
     read = partial(read_source, files, page)
     data = files.last.source(document_sha256, read) if files.last else read()

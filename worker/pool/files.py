@@ -50,6 +50,8 @@ class Files(NamedTuple):
         os.ftruncate(self.target.fileno(), 0)
 
     def read_source(self) -> bytes:
+        if self.last and self.last.document:
+            return self.last.document.content
         return self.source.read(size_of(self.source))
 
 

@@ -6,6 +6,8 @@ worker/imaging/shared_decode.py decides which pictures are worth keeping.
 from collections.abc import Callable
 from typing import Any
 
+from common.formats.tiff_pages import KeptDocument
+
 
 class LastPicture:
     """Holds at most one picture, with its file.
@@ -16,17 +18,16 @@ class LastPicture:
     def __init__(self) -> None:
         self._kept: tuple[bytes, bool, Any] | None = None
         self._is_used = False
-        self._document: tuple[str, bytes] | None = None
+        self.document: KeptDocument | None = None
+        self._document_sha256 = ""
 
-    def source(self, document_sha256: str, read: Callable[[], bytes]) -> bytes:
-        """Returns a render's file. Calls `read`, unless the last render had a page of the same document."""
-        if self._document and self._document[0] == document_sha256:
-            return self._document[1]
-        self._document = None  # before there is another one
-        data = read()
-        if document_sha256:
-            self._document = (document_sha256, data)
-        return data
+    def keep_document(self, sha256: str, read: Callable[[], bytes]) -> KeptDocument | None:
+        """Returns the document of the next render, or None without a hash. Calls `read`, unless it is the last one."""
+        if self.document is None or sha256 != self._document_sha256:
+            self.document = None  # before there is another one
+            self.document = KeptDocument(read()) if sha256 else None
+            self._document_sha256 = sha256
+        return self.document
 
     def decoded[Picture](self, data: bytes, decode: Callable[[], Picture], *, is_p3: bool) -> Picture:
         """Returns the kept picture if it has this file and gamut, and otherwise calls `decode`.
@@ -58,4 +59,4 @@ class LastPicture:
 
     def forget(self) -> None:
         self._kept = None
-        self._document = None
+        self.document = None

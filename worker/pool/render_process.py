@@ -29,6 +29,7 @@ from common.domain.processings.render_options import RenderOptions
 from common.domain.steps.plugin import PluginFailed
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
+from common.formats.tiff_pages import remembering_pages
 from worker.pool.files import MAX_FILES, Files
 from worker.pool.last_picture import LastPicture
 from worker.pool.sandbox import Sandbox
@@ -129,6 +130,9 @@ def render_in_child(last: LastPicture, descriptors: list[int], request: ChildReq
         render: RenderFunction = getattr(sys.modules[module], name)
         with ExitStack() as closing:
             files = Files.received(descriptors, request.mark_count, closing, last)
+            closing.enter_context(
+                remembering_pages(last.keep_document(request.options.document_sha256, files.read_source))
+            )
             return render(files, request.processing, request.limits, request.options)
     except PictureRefused as error:
         return error.failure

@@ -12,9 +12,12 @@ from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from common.domain.images.image import Image, Priority, Retention, Upload
 from common.domain.jobs.job import PAGES_PER_CLAIM
+from common.formats import Format, Limits, tiff_pages
+from common.formats.header import FileBytes
 from common.usecases.describe_event import describe_event
 from gateway.images.fetch_content import find_rendition
 from gateway.images.get_image import get_image, wait_until_final
+from tests.support.files.tiff_documents import THREE_PAGES, page, tiff_of
 from tests.support.rows.store_image import store_image
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.worlds.world import ALICE, BOB, STALE, ScriptedRenderer, World
@@ -25,7 +28,7 @@ PAGE_SECONDS = 0.02
 
 
 async def document(world, pages):
-    names = {f"text-{page}": f"page:{page}|grayscale" for page in range(1, pages + 1)}
+    names = {f"text-{number}": f"page:{number}|grayscale" for number in range(1, pages + 1)}
     file = {name: getattr(world.upload, name) for name in ("filename", "size_bytes", "sha256", "width", "height")}
     upload = Upload(
         id=uuid7(), owner="alice", content_type="application/pdf", request_id="1", pages=pages, names=names, **file
@@ -119,8 +122,21 @@ async def test_a_long_documents_event_has_only_its_first_page(tmp_path):
 
 def test_a_render_process_reads_a_document_once():
     last = LastPicture()
-    files = iter([b"first", b"second", b"third", b"fourth", b"fifth"])
+    files = iter([b"first", b"second", b"third"])
 
-    read = [last.source(sha256, lambda: next(files)) for sha256 in ("a", "a", "b", "", "", "b")]
+    kept = [last.keep_document(sha256, lambda: next(files)) for sha256 in ("a", "a", "b", "", "b")]
 
-    assert read == [b"first", b"first", b"second", b"third", b"fourth", b"fifth"]
+    assert [each and each.content for each in kept] == [b"first", b"first", b"second", None, b"third"]
+
+
+def test_a_kept_tiffs_chain_is_followed_once(monkeypatch):
+    content = tiff_of(*(page((width, 1)) for width in range(1, 31)))
+    monkeypatch.setattr(tiff_pages, "pages_of", Mock(wraps=tiff_pages.pages_of))
+
+    def width_of(file, number):
+        return tiff_pages.size_in(tiff_pages.find_page(FileBytes(Format.TIFF, file, Limits()), number))[0]
+
+    with tiff_pages.remembering_pages(tiff_pages.KeptDocument(content)):
+        assert [width_of(content, number) for number in range(1, 31)] == list(range(1, 31))
+        assert tiff_pages.pages_of.call_count == 1
+        assert width_of(THREE_PAGES, 2) == 60
