@@ -28,15 +28,15 @@ from bench.running import Running, running
 from bench.services import server_processes
 from common.resources import IMAGES
 from common.runtime.connections import DIRECT
-from tests.support.files.pdf_files import page, pdf
+from tests.support.files.pdf_files import pdf
 
 LINES = 50
-A4_POINTS = (595, 842)
 FAX_SIZE = (1728, 2292)
 FAX_DPI = (204, 196)
 # Drawing a fax's text is slow, so its pages repeat after so many.
 DIFFERENT_FAX_PAGES = 5
-WARM_UP_PAGES = 17
+WARM_UP_PAGES = 9
+MAX_FILE_BYTES = 200_000_000
 _WORDS = ("claim", "policy", "the", "insured", "vehicle", "of", "damage", "was", "reported", "on", "March", "4,120.50")
 
 
@@ -55,10 +55,11 @@ def _lines(seed: int) -> list[str]:
 
 
 def make_pdf(pages: int) -> bytes:
-    font = "/Resources <</Font <</F 3 0 R>> >>"
+    entries = "/Type /Page /Parent 2 0 R /MediaBox [0 0 595 842] /Resources <</Font <</F 3 0 R>> >>"
     texts = ("".join(f"({line}) ' " for line in _lines(number)) for number in range(pages))
-    contents = [page(f"BT /F 11 Tf 14 TL 56 790 Td {text}ET", A4_POINTS, font) for text in texts]
-    content: bytes = pdf(*contents, objects=["<</Type /Font /Subtype /Type1 /BaseFont /Helvetica>>"])
+    contents = [(entries, f"BT /F 11 Tf 14 TL 56 790 Td {text}ET") for text in texts]
+    font = "<</Type /Font /Subtype /Type1 /BaseFont /Helvetica>>"
+    content: bytes = pdf(*contents, objects=[font])  # type: ignore[no-untyped-call]  # tests have no annotations
     return content
 
 
@@ -97,13 +98,14 @@ def run(out: Path, pages: int, max_pdftoppm_pages: int) -> None:
     rows = []
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as folder,
-        running(Path(folder), workers=2, worker_processes=1) as system,
+        running(Path(folder), workers=2, worker_processes=1, max_upload_bytes=MAX_FILE_BYTES) as system,
     ):
         for case in CASES:
             _ours(system, case, case.make(WARM_UP_PAGES))
             for count in (pages // 10, pages):
                 is_alone = case.rival.startswith("pdftoppm") and count > max_pdftoppm_pages
                 rows.append(_compare(system, case, count, is_alone=is_alone))
+                console.print(rows[-1])
 
     titles = ("pages", "theirs", "ours", "ours ÷ theirs", "our services", "the busier worker's share")
     table = Table("document", "beside", *(Column(title, justify="right") for title in titles), title="CPU seconds")

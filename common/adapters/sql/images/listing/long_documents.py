@@ -33,11 +33,11 @@ async def read_long_document(connection: AsyncConnection, image_row: Row, max_re
 
     is_its = (_R.image_id == image_row["id"]) & IS_LISTED
     alike = _R.asked_by, _R.outcome, _R.state
-    ranks = [func.row_number().over(partition_by=alike, order_by=order).label(None) for order in _DECIDING_ORDERS]
-    is_shown = unindexed(IS_FIRST | HAS_FAILED | _R.processing.in_(listed.values())).label("is_shown")
-    ranked = select(RENDITIONS, is_shown, *ranks).where(is_its).subquery()
-    is_deciding = or_(*(ranked.corresponding_column(rank) == 1 for rank in ranks))
-    rows = (await connection.execute(select(ranked).where(ranked.c.is_shown | is_deciding))).mappings().all()
+    ranks = [func.row_number().over(partition_by=alike, order_by=order) for order in _DECIDING_ORDERS]
+    is_shown = unindexed(IS_FIRST | HAS_FAILED | _R.processing.in_(listed.values()))
+    is_needed = or_(is_shown, *(rank == 1 for rank in ranks)).label("is_needed")
+    ranked = select(RENDITIONS, is_needed).where(is_its).subquery()
+    rows = (await connection.execute(select(ranked).where(ranked.c.is_needed))).mappings().all()
 
     image = without_further_pages(to_image(image_row, rows), max_renditions)
     return image if rows else replace(image, deleted=True)
