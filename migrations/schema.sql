@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0074, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0075, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -853,11 +853,17 @@ AS $function$
 DECLARE
     event text := CASE NEW.asked_by WHEN 'name' THEN 'rendition.' ELSE 'image.' END || NEW.outcome;
 BEGIN
-    IF NEW.asked_by = 'upload'
-        AND EXISTS (SELECT FROM renditions WHERE image_id = NEW.image_id AND id <> NEW.id AND asked_by = 'upload') THEN
+    IF NEW.asked_by = 'upload' AND EXISTS (SELECT 1 FROM renditions WHERE image_id = OLD.image_id AND id <> OLD.id AND asked_by = 'upload') THEN
         -- If several end at the same moment, the last one has to see the others.
         PERFORM pg_advisory_xact_lock(7240115, hashtext(NEW.image_id::text));
-        SELECT CASE WHEN bool_or(outcome IS NULL) THEN NULL WHEN bool_or(outcome = 'failed') THEN 'image.failed' ELSE 'image.completed' END
+        IF EXISTS (
+    SELECT 1 FROM renditions
+    WHERE image_id = NEW.image_id AND asked_by = 'upload' AND outcome IS NULL AND state NOT IN ('new', 'running')
+) THEN
+            RETURN NULL;
+        END IF;
+        SELECT CASE WHEN bool_or(outcome IS NULL) THEN NULL
+            WHEN bool_or(outcome = 'failed') THEN 'image.failed' ELSE 'image.completed' END
         INTO event FROM renditions WHERE image_id = NEW.image_id AND asked_by = 'upload';
     END IF;
     IF event IS NOT NULL THEN
@@ -878,6 +884,11 @@ BEGIN
     FROM renditions WHERE image_id = OLD.image_id AND asked_by = 'upload'
 );
     ELSIF NOT EXISTS (SELECT 1 FROM renditions WHERE image_id = OLD.image_id AND id <> OLD.id AND asked_by = 'upload') THEN
+        RETURN NULL;
+    ELSIF (OLD.outcome IS NULL AND NEW.outcome IS NOT NULL AND NEW.asked_by = 'upload' AND EXISTS (SELECT 1 FROM partly_ended WHERE image_id = OLD.image_id) AND EXISTS (
+    SELECT 1 FROM renditions
+    WHERE image_id = NEW.image_id AND asked_by = 'upload' AND outcome IS NULL AND state NOT IN ('new', 'running')
+)) THEN
         RETURN NULL;
     ELSIF NOT pg_try_advisory_xact_lock(7240115, hashtext(OLD.image_id::text)) OR (
     SELECT count(outcome) BETWEEN 1 AND count(*) - 1
