@@ -43,6 +43,8 @@ def parse_for(processing_text: str, options: RenderOptions) -> Processing:
 
 def read_source(files: Files, page: int | None) -> bytes:
     """Returns the source's bytes. For a page of a long TIFF they are only mapped, so that no other page is copied."""
+    if files.last and files.last.document:
+        return files.read_source()  # it was read once for all pages
     size_bytes = size_of(files.source)
     if page is None or size_bytes < _LEAST_MAPPED_BYTES or isinstance(files.source, BytesIO):
         return files.read_source()

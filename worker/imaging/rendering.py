@@ -10,7 +10,6 @@ An animation's frames pass through one by one, so memory depends on their size, 
 import io
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from functools import partial
 from itertools import islice, repeat
 
 from PIL import Image
@@ -126,8 +125,7 @@ def read_embedded(files: Files, _processing_text: str, _limits: Limits, _options
 
 def _read_source(files: Files, page: int | None, limits: Limits, *, is_quick: bool) -> _Source:
     """Reads the source, and frees the pixels that this process may still keep of another file."""
-    read = partial(read_source, files, page)
-    data = files.last.source(document_sha256, read) if files.last else read()
+    data = read_source(files, page)
     if files.last:
         files.last.forget_unless(data)
     return _Source(files, data, limits, is_quick)
