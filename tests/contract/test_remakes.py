@@ -354,7 +354,7 @@ class History:
         content = self.dice.randbytes(4)
         new = builders.image(owner="alice", key="a.jpg", size_bytes=4, sha256=sha256(content).hexdigest())
         self.shelf.blobs.objects[Bucket.RAW, new.raw_key] = content
-        await self.shelf.images.add(new, timedelta(0), asks_to_replace=True)
+        await self.shelf.images.add(new, timedelta(0), asks_to_replace=True, uncovers=True)
 
     async def end(self):
         shelf = self.shelf

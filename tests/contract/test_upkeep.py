@@ -83,7 +83,7 @@ async def test_a_scan_goes_on_after_a_row_that_is_gone(images: AllStores, upkeep
     second = await added(images)
     await images.mark_deleted(first.id, None, HOUR)
     await images.remove(first.id)
-    assert list(await upkeep.scan(first.id, 10)) == [Entry.of(second)]
+    assert [entry.job for entry in await upkeep.scan(first.id, 10)] == [second]
     assert list(await upkeep.scan(second.id, 10)) == []
 
 
