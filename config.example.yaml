@@ -106,8 +106,11 @@
 ## exact name of the role that makes a token an admin's; default: admin, but none with OIDC_ISSUER
 # oidc_admin_role:
 
-## if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: every valid token is accepted
+## if this is set, a token needs this role, OIDC_READER_ROLE or OIDC_ADMIN_ROLE; default: every valid token is accepted
 # oidc_required_role:
+
+## exact name of the role that limits a token to reading its own account, whatever other roles it has; default: none
+# oidc_reader_role:
 
 ## claim that names the account; people with the same value share their images. Users must not be able to edit it, or they could enter any account
 # oidc_owner_claim: sub

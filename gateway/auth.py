@@ -1,6 +1,6 @@
 """Finds out who sent a request, and whether they may use the route.
 
-A route declares a parameter of the type `Caller`, or `CallerOrReader` if it also accepts read-only API keys.
+A route declares a parameter of the type `Caller`, or `CallerOrReader` if it also accepts read-only API keys and tokens.
 
 The token is checked first, and then the caller's rate limit, before anything else in the request is read. Tokens and
 API keys are never logged.
@@ -79,15 +79,17 @@ async def _authenticate(gateway: Gateway, request: Request) -> Principal:
             caller = await gateway.ports.tokens.verify(bearer_of(request))
         request.state.caller = caller
 
-        # Raises Forbidden if the required role is missing. Otherwise returns the caller, with `admin` set or removed.
-        return with_checked_roles(caller, settings.admin_role, settings.oidc_required_role)
+        return with_checked_roles(caller, settings.admin_role, settings.oidc_required_role, settings.oidc_reader_role)
     except (Unauthorized, Forbidden) as refusal:
         request.state.refusal = refusal.detail
         raise
 
 
 async def _check_write_access(gateway: Gateway, request: Request, caller: Principal) -> None:
-    """Refuses a read-only API key, and any change to an account that is being erased."""
+    """Refuses a reader, and any change to an account that is being erased."""
+    if caller.role is Role.READER and caller.key_name is None:
+        role = gateway.settings.oidc_reader_role
+        raise Forbidden(f"This token has the role {role}, so it can only read. Use a token without that role.")
     if caller.role is Role.READER:
         raise Forbidden("This API key has the role reader. Use a key with the role user.")
     if request.method not in ("GET", "HEAD"):

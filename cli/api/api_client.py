@@ -162,7 +162,7 @@ async def _check_api_key(settings: Settings, url: str, key: ApiKey, *, only_read
         except ImageProcessorError as error:
             raise RequestFailed(str(error)) from None
     if usage.get("role") == "reader" and not only_reads:
-        raise RequestFailed("This API key can only read. Use one with the role user.")
+        raise RequestFailed("This API key or token can only read. Use one that may change images.")
 
 
 def _is_demo_user(login: IssuerLogin) -> bool:

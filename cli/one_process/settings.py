@@ -52,6 +52,7 @@ def standalone_settings(port: int | None = None, data: Path | None = None, **ove
         oidc_roles_claim="realm_access.roles",
         oidc_admin_role=None,
         oidc_required_role=None,
+        oidc_reader_role=None,
         oidc_owner_claim="sub",
         keycloak_url=url,
         keycloak_public_url=url,

@@ -42,8 +42,13 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
     )
     oidc_required_role: str | None = Field(
         None,
-        description="if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: every valid token is "
-        "accepted",
+        description="if this is set, a token needs this role, OIDC_READER_ROLE or OIDC_ADMIN_ROLE; default: every "
+        "valid token is accepted",
+    )
+    oidc_reader_role: str | None = Field(
+        None,
+        description="exact name of the role that limits a token to reading its own account, whatever other roles it "
+        "has; default: none",
     )
     oidc_owner_claim: str = Field(
         "sub",
@@ -87,6 +92,15 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
         if self.oidc_issuer and not self.oidc_audience:
             raise WrongConfiguration(
                 "OIDC_AUDIENCE", "set it with OIDC_ISSUER, to this API's name there; see docs/guides/login.md"
+            )
+        return self
+
+    @model_validator(mode="after")
+    def _check_reader_role(self) -> Self:
+        if self.oidc_reader_role and self.oidc_reader_role == self.admin_role:
+            raise WrongConfiguration(
+                "OIDC_READER_ROLE",
+                "this is the admins' role, so they could only read; give readers a role of their own",
             )
         return self
 

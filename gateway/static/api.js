@@ -104,7 +104,7 @@ export async function linkOf({ id }) {
   const result = Object.values(image.renditions).find((each) => each.result)?.result
   // A reader can't sign links.
   if (user().isReader && result && (!path || presetsOnly)) return result.url
-  if (user().isReader && !path) throw new Error("This picture has no link yet, and your key can't make one.")
+  if (user().isReader && !path) throw new Error("This picture has no link yet, and you can only read.")
   if (!presetsOnly) {
     const w = Math.min(image.width, USUAL_WIDTH)
     return path ? byPath(path, image, { w, auto: "format" }) : patient.link(image, `resize:${w}:down|format:auto`)

@@ -165,7 +165,7 @@ function chosenOf(all, of = image) {
 }
 
 function showNote() {
-  const none = user().isReader ? "This picture has no link yet, and your key can't make one." : "This service makes only presets, and has none that browsers show."
+  const none = user().isReader ? "This picture has no link yet, and you can only read." : "This service makes only presets, and has none that browsers show."
   find("copy-note").textContent = chosenOf(choices)?.note ?? none
   menu.hidden = !choices.length
   find("copy-as").hidden = find("copy-private").hidden = !choices.length || chosenOf(choices) === NOTHING

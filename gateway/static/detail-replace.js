@@ -19,7 +19,7 @@ const box = find("replacing")
 const notices = new Map()
 
 export function whyNotReplaced({ owner, is_copy, former_key }) {
-  if (user().isReader) return "Your key can only read."
+  if (user().isReader) return "You can only read."
   if (is_copy) return "This picture is fetched from a source. To replace it, change the file there, and choose Refresh."
   if (owner !== user().id) return "This picture belongs to somebody else. Only its owner can replace it."
   if (former_key) return "Replace the current picture instead, or restore this one."

@@ -80,13 +80,10 @@ class Principal:
 
     @property
     def role(self) -> Role:
-        """The caller's role. Only an API key can be a reader.
-
-        A token's roles come from the identity provider, where `reader` may belong to another application.
-        """
+        """The caller's role here. A token's roles mean that only after `with_checked_roles`."""
         if self.is_admin:
             return Role.ADMIN
-        if self.key_name is not None and Role.READER in self.roles:
+        if Role.READER in self.roles:
             return Role.READER
         return Role.USER
 
@@ -99,23 +96,29 @@ class Principal:
         return self.is_admin or owner == self.subject or owner in self.also_sees
 
 
-def with_checked_roles(caller: Principal, admin_role: str | None, required_role: str | None) -> Principal:
+def with_checked_roles(
+    caller: Principal, admin_role: str | None, required_role: str | None, reader_role: str | None = None
+) -> Principal:
     """Applies the operator's role settings to a token's caller. API keys stay as they are.
 
-    The returned caller has the role `admin` if, and only if, the token has `admin_role`. So where that setting is
-    `image-admin`, a token's own role `admin` grants nothing.
+    The returned caller has the role `reader` only if the token has `reader_role`, and `admin` only if it has
+    `admin_role`. A token's own roles of these names grant and limit nothing, because they may be another application's.
 
-    Raises Forbidden if a token has neither `required_role` nor `admin_role`.
+    `reader_role` is a limit, so it wins over every other role. A token that also has `admin_role` only reads, and only
+    its own account.
+
+    Raises Forbidden if `required_role` is set, and the token has none of the three roles.
     """
     if caller.key_name is not None:
         return caller
-    is_admin = bool(admin_role) and admin_role in caller.roles
-    if is_admin != caller.is_admin:
-        roles = caller.roles | {"admin"} if is_admin else caller.roles - {"admin"}
-        caller = replace(caller, roles=roles)
-    if required_role and not is_admin and required_role not in caller.roles:
+    roles = caller.roles - {Role.ADMIN, Role.READER}
+    if reader_role and reader_role in caller.roles:
+        roles |= {Role.READER}
+    elif admin_role and admin_role in caller.roles:
+        roles |= {Role.ADMIN}
+    elif required_role and required_role not in caller.roles:
         raise Forbidden(f"The token lacks the role {required_role}. Ask the operator for it.")
-    return caller
+    return caller if roles == caller.roles else replace(caller, roles=roles)
 
 
 def is_subject(text: str) -> bool:

@@ -38,8 +38,8 @@ FOR_READERS = {
 
 
 @asynccontextmanager
-async def with_keys():
-    async with running() as world:
+async def with_keys(**settings):
+    async with running(**settings) as world:
         started = time.time() - now()
         verifier = ApiKeyVerifier(world.ports.api_keys, world.tokens, lambda: started + now())
         world.app.state.gateway.ports = replace(world.ports, tokens=verifier, known_keys=verifier)
@@ -73,11 +73,18 @@ async def test_a_new_key_works_at_once_for_its_account_and_role():
             assert (await world.http.get(f"/image/{image_id}", headers=headers)).status_code == status
 
 
+@pytest.mark.parametrize(
+    "token_roles", [{"viewer"}, {"viewer", "user", "admin"}, None], ids=["token", "token with all roles", "API key"]
+)
 @in_virtual_time
-async def test_a_reader_gets_403_from_every_route_that_is_not_for_readers():
-    async with with_keys() as world:
+async def test_a_reader_gets_403_from_every_route_that_is_not_for_readers(token_roles):
+    async with with_keys(oidc_reader_role="viewer") as world:
         image_id = await world.completed()
-        reader = await key(world, role=Role.READER)
+        if token_roles:
+            world.tokens.principals["viewer-token"] = Principal(subject="alice", roles=frozenset(token_roles))
+            reader = bearer("viewer-token")
+        else:
+            reader = await key(world, role=Role.READER)
         before = world.images.rows[image_id].job
         served = set()
         for route in iter_route_contexts(world.app.router.routes):

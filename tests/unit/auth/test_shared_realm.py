@@ -11,7 +11,8 @@ from structlog.testing import capture_logs
 from cli.one_process.settings import standalone_settings
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.adapters.keycloak.key_set import read_jwks
-from common.errors import Unauthorized
+from common.config.login import LoginSettings
+from common.errors import Unauthorized, WrongConfiguration
 from tests.support.access.minting import (
     CLIENT,
     HASHES,
@@ -61,6 +62,28 @@ async def test_only_the_named_roles_count():
         'error="insufficient_scope", error_description="The token lacks the role images.'
         in refused.headers["WWW-Authenticate"]
     )
+
+
+async def test_the_readers_role_admits_a_token_and_limits_it_whatever_else_it_has():
+    async with gateway(**SHARED, oidc_reader_role="images-reader") as world:
+        for roles, role in [
+            (["images-reader"], "reader"),
+            (["images-reader", "images"], "reader"),
+            (["images-reader", "images-admin"], "reader"),
+            (["images", "reader"], "user"),
+        ]:
+            assert (await world.http.get(USAGE, headers=having(*roles))).json()["role"] == role
+        both = having("images-reader", "images-admin")
+        of_another = await world.http.get("/api/v1/images", params={"owner": "bob"}, headers=both)
+        upload = await world.http.post("/api/v1/images", headers=both)
+
+    assert slug(of_another) == slug(upload) == (403, "forbidden")
+    assert "has the role images-reader" in upload.json()["detail"]
+
+
+def test_readers_cannot_have_the_admins_role():
+    with pytest.raises(WrongConfiguration, match="OIDC_READER_ROLE"):
+        LoginSettings(oidc_reader_role="admin")
 
 
 @pytest.mark.parametrize(
