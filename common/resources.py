@@ -21,6 +21,7 @@ from common.domain.steps import Hidden
 from common.domain.visibility.bound_by_names import borrowed_placeholder
 from common.domain.visibility.hiding import image_hides, in_order, rendition_hides
 from common.domain.visibility.uncovering import hiding_renditions
+from common.domain.visibility.viewers import has_lasting_links
 from common.formats import Format
 
 IMAGES = "/api/v1/images"
@@ -56,14 +57,17 @@ class ImageResult(BaseModel):
     width: int
     height: int
     download_url: str = ""
-    url: str = Field("", description="a link for pages, mails and CDNs, which works without a token")
+    url: str | None = Field(
+        "", description="a link for pages, mails and CDNs, which works without a token; null for a private image"
+    )
 
-    def add(self, addresses: Addresses, content: str) -> None:
+    def add(self, upload: Upload, addresses: Addresses, content: str) -> None:
         """Fills in the result's addresses.
 
         `content`: where it can be fetched with a token.
         """
-        self.download_url, self.url = addresses.presigned or content, addresses.link
+        self.download_url = addresses.presigned or content
+        self.url = addresses.link if has_lasting_links(upload) else None
 
 
 class RenditionLinks(BaseModel):
@@ -125,7 +129,7 @@ class RenditionResource(BaseModel):
         resource.remaking = rendition.is_remaking(name)
         resource.links.self_ = f"{IMAGES}/{rendition.image_id}/renditions/{name}"
         if resource.result:
-            resource.result.add(addresses_of(rendition), resource.links.self_)
+            resource.result.add(upload, addresses_of(rendition), resource.links.self_)
         return resource
 
 
@@ -209,6 +213,7 @@ the first
     focus: Focus | None = Field(description="the point that crops keep, as fractions from the left and the top")
     public_from: datetime | None = Field(description="its links and paths work only from this time on")
     public_until: datetime | None = Field(description="its links and paths stop working at this time")
+    private: bool = Field(description="only a login and a private link show it")
     is_copy: bool = Field(description="a source has fetched it, and replaces or deletes it as its origin does")
     rendition: str | None = Field(
         None, description="the name of the first rendition; null if the upload asked for none"
@@ -242,13 +247,14 @@ the first
         values = {name: getattr(image, name) for name in _FROM_IMAGE} | key_fields(image.key_state)
         values |= {"renditions": renditions, "rendition": next(iter(renditions), None) if image.first else None}
         values |= {"purge_at": retention.purge_at(image), "frames": image.known_frames}
+        values["private"] = bool(image.private)
         values["pages"] = Format(image.content_type).document_pages(image.pages)
         resource = cls.model_validate(values, from_attributes=True)
         if hidden := image_hides(image):
             resource.hides = in_order(hidden)
             resource.hiding_renditions = hiding_renditions(image)
         if image.first and image.result and resource.result:
-            resource.result.add(addresses_of(image.first), resource.links.content)
+            resource.result.add(image, addresses_of(image.first), resource.links.content)
             if image.result.color and image.result.thumbhash:
                 resource.placeholder = Placeholder(color=image.result.color, thumbhash=image.result.thumbhash)
         elif borrowed := borrowed_placeholder(image):

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0075, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0076, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -260,8 +260,11 @@ CREATE TABLE images (
     read_due_at timestamp with time zone,
     followers text,
     may_uncover boolean,
+    start_if_public timestamp with time zone,
+    private boolean,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
+    CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone) NOT VALID,
     CONSTRAINT images_size CHECK (size_bytes > 0 AND width > 0 AND height > 0)
 ) WITH (autovacuum_analyze_scale_factor=0.001, autovacuum_analyze_threshold=1000, autovacuum_vacuum_scale_factor=0.02);
 
@@ -270,6 +273,8 @@ CREATE INDEX images_charged ON images USING btree (charged_to, use_score, size_b
 CREATE INDEX images_former_key ON images USING btree (former_key, owner, id) WHERE former_key IS NOT NULL AND NOT deleted;
 
 CREATE UNIQUE INDEX images_key ON images USING btree (key, owner) WHERE key IS NOT NULL AND NOT deleted;
+
+CREATE INDEX images_not_private ON images USING btree (id, owner) WHERE private IS NOT TRUE AND trashed_at IS NULL AND NOT deleted;
 
 CREATE INDEX images_other_key ON images USING btree (owner, COALESCE(trashed_key, wanted_key, former_key) COLLATE "C") WHERE COALESCE(trashed_key, wanted_key, former_key) IS NOT NULL AND NOT deleted;
 

@@ -46,6 +46,7 @@ class Images:
         focus: Sequence[float] | EllipsisType | None = ...,
         public_from: datetime | str | EllipsisType | None = ...,
         public_until: datetime | str | EllipsisType | None = ...,
+        private: bool | None = None,
         key: str | None = None,
         replace: bool = False,
         uncover: bool = False,
@@ -60,6 +61,7 @@ class Images:
             focus: The point that crops keep, as fractions from the left and the top, such as `(0.3, 0.7)`. None
                 removes it.
             public_from, public_until: As in `upload`. None removes that time.
+            private: True makes the image and its earlier versions private. False publishes only this image.
             key, replace, uncover, trashed: See `move`, `trash` and `restore`.
             if_match: An ETag from `get_with_etag`. If the image has changed since, this raises Refused
                 (`precondition-failed`).
@@ -72,6 +74,7 @@ class Images:
             replace=replace or None,
             uncover=uncover or None,
             trashed=trashed,
+            private=private,
         )
         # The default is `...`, because None is a value here: it removes the label.
         removable = {"focus": focus, "public_from": public_from, "public_until": public_until}

@@ -99,6 +99,7 @@ class Image(TypedDict):
     `key` is the user's own name for the image, and `former_key` is a key that it has lost to a replacement. `focus` is
     the point that crops keep, as fractions of the width and the height. A trashed image is deleted at `purge_at`.
     Its links and paths work only from `public_from` until `public_until`. `embedded` is None until its file was read.
+    Only a login and a private link show a `private` image, so the `url` of its results is None.
 
     `hides` is what its renditions hide, and a picture that you publish should too. `hiding_renditions` names those that
     hide all of that, each with the steps for a link.
@@ -132,6 +133,7 @@ class Image(TypedDict):
     focus: list[float] | None
     public_from: str | None
     public_until: str | None
+    private: bool
     is_copy: bool
     trashed: bool
     trashed_at: str | None

@@ -46,6 +46,7 @@ class UploadOptions(TypedDict, total=False):
     metadata: Mapping[str, Any] | None
     public_from: datetime | str | None
     public_until: datetime | str | None
+    private: bool | None
 
 
 class KeyedUploadOptions(UploadOptions, total=False):
@@ -102,6 +103,7 @@ class Uploads:
         metadata: Mapping[str, Any] | None = None,
         public_from: datetime | str | None = None,
         public_until: datetime | str | None = None,
+        private: bool | None = None,
         key: str | None = None,
         replace: bool = False,
         uncover: bool = False,
@@ -126,6 +128,8 @@ class Uploads:
             metadata: Up to 4 KiB of your own data, which the service only keeps.
             public_from, public_until: The image's links and paths work only between these times. Each is a datetime
                 with a zone, or a text such as `2030-01-31T18:00:00+01:00`.
+            private: Only a login and a private link show the image. If you leave it out, the image is private if the
+                one that it replaces is, or if the service has PRIVATE_UPLOADS.
             key: Your own name for the image. The same key and bytes again return the existing image. Other bytes or
                 steps are refused.
             replace: Lets the upload replace the image that has the key. The new steps must keep all that it
@@ -148,6 +152,7 @@ class Uploads:
             metadata=metadata,
             public_from=public_from,
             public_until=public_until,
+            private=private,
             key=key,
             replace=replace,
             uncover=uncover or None,

@@ -121,6 +121,8 @@ export interface Image extends TicketImage {
   /** Its links and paths work only between these two times. */
   public_from: string | null
   public_until: string | null
+  /** Only a login and a private link show it, so the `url` of its results is null. */
+  private: boolean
   /** A source has fetched it, and replaces or deletes it as its origin does. */
   is_copy: boolean
   trashed: boolean
@@ -220,6 +222,8 @@ export interface Terms {
   /** The image's links and paths work only between these two times. A text needs a zone, as in `2030-01-31T18:00:00+01:00`. */
   public_from?: Date | string | null
   public_until?: Date | string | null
+  /** Only a login and a private link show the image. If left out, it follows the image that it replaces, and PRIVATE_UPLOADS. */
+  private?: boolean
 }
 
 export interface UploadOptions extends Terms, Sending {
@@ -290,7 +294,7 @@ export interface RequestOptions extends Sending {
 }
 
 /** `metadata` is merged, and the other values replace. Null removes a member of `metadata`, the focus or a time. */
-export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus" | "trashed"> & Pick<Terms, "public_from" | "public_until"> & { key: string; replace: boolean; uncover: boolean }>
+export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus" | "private" | "trashed"> & Pick<Terms, "public_from" | "public_until"> & { key: string; replace: boolean; uncover: boolean }>
 
 /** Every method can throw Refused and Unreachable. */
 export class Client {

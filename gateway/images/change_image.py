@@ -111,6 +111,8 @@ def _actions(before: Image, after: Image) -> list[Action]:
         actions.append(Action.IMAGE_RENAME)
     if before.window != after.window:
         actions.append(Action.IMAGE_WINDOW)
+    if bool(before.private) != bool(after.private):
+        actions.append(Action.IMAGE_PRIVATE if after.private else Action.IMAGE_PUBLISH)
     if before.is_trashed != after.is_trashed:
         actions.append(Action.IMAGE_TRASH if after.is_trashed else Action.IMAGE_RESTORE)
     return actions

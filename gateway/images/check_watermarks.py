@@ -49,6 +49,8 @@ def _advice(mark: Viewed) -> str:
         return "is in the trash. Restore it"
     if mark.standing.is_refused:
         return "has a file that was taken down or closed. Publish that file again"
+    if mark.standing.is_private:
+        return "is private, and a watermark shows in other pictures. Make it public with private=false"
     return "isn't public now. Change its window"
 
 

@@ -16,7 +16,7 @@ from gateway.http.json_bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES
 from gateway.requests.parameters import DESCRIBED
 from gateway.requests.uploads import FIELDS, checked_renditions, sent_names
-from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL, Edge
+from gateway.requests.windows import PRIVATE, PUBLIC_FROM, PUBLIC_UNTIL, Edge
 
 REPLACE = "if an image with another file or other steps has the key, this one takes it over once it is completed"
 UNCOVER = "take the key even if the image that has it hides an area or faces, and this one doesn't"
@@ -36,6 +36,7 @@ class OptionsRequest(BaseModel):
     metadata: dict[str, Any] | None = None
     public_from: Edge = Field(None, description=PUBLIC_FROM)
     public_until: Edge = Field(None, description=PUBLIC_UNTIL)
+    private: StrictBool | None = Field(None, description=PRIVATE)
 
     def checked(self, caller: Principal, settings: Settings) -> UploadOptions:
         """Checks the fields, and returns them as an upload's options.
@@ -53,6 +54,7 @@ class OptionsRequest(BaseModel):
             labels=Labels(
                 tags=checked_tags(self.tags or ()),
                 metadata=checked_metadata(self.metadata),
+                private=self.private,
             ).with_window(checked_window(self.public_from, self.public_until)),
         )
 

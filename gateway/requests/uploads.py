@@ -58,6 +58,7 @@ FIELDS = FormFields(
         "metadata": 1,
         "public_from": 1,
         "public_until": 1,
+        "private": 1,
         "key": 1,
         "replace": 1,
         "uncover": 1,
@@ -159,6 +160,7 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
     priority = checked_priority(_text(form, "priority", Priority.NORMAL), caller, settings.high_priority_role)
     asked = _asked_renditions(form)
     window = checked_window(_text(form, "public_from") or None, _text(form, "public_until") or None)
+    private = _text(form, "private").strip()
     return UploadOptions(
         renditions=checked_renditions(asked, settings),
         is_default=not asked,
@@ -167,6 +169,7 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
         labels=Labels(
             tags=checked_tags(_items(form, "tag"), "tag"),
             metadata=parsed_metadata(_text(form, "metadata")),
+            private=_is_on("private", private) if private else None,
         ).with_window(window),
         key=checked_key(_text(form, "key")),
         replace=_is_on("replace", _text(form, "replace")),

@@ -11,6 +11,7 @@ from common.errors import InvalidParameter
 
 PUBLIC_FROM = "its links and paths work only from this time on; RFC 3339 with a zone"
 PUBLIC_UNTIL = "its links and paths stop working at this time; RFC 3339 with a zone"
+PRIVATE = "true: only a login and a private link show it; false: not so, whatever it replaces or PRIVATE_UPLOADS says"
 
 
 def _require_text(value: object) -> object:

@@ -248,7 +248,7 @@ def _checked_image(
         key_state=holding(options.key),
         copy=options.copy,
         embedded=None if header.has_metadata else NOTHING_EMBEDDED,
-        **options.labels.given_labels(),
+        **options.labels.stated_labels(),
     )
     return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))
 

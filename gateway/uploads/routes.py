@@ -20,7 +20,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import ORIGINAL_SIZE, REPLACE, RESPECT_TRASH, UNCOVER, ImportRequest, read_json
 from gateway.requests.parameters import DESCRIBED, EXAMPLES
 from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, note_if_client_left, options_of, received_form
-from gateway.requests.windows import PUBLIC_FROM, PUBLIC_UNTIL
+from gateway.requests.windows import PRIVATE, PUBLIC_FROM, PUBLIC_UNTIL
 from gateway.responses.uploads import abridged_if_large, respond_after_wait, respond_at_once
 from gateway.responses.waiting import will_wait
 from gateway.state import Gateway, gateway_of
@@ -171,6 +171,7 @@ def _form_documentation() -> dict[str, Any]:
         },
         "public_from": {"type": "string", "default": "", "description": PUBLIC_FROM},
         "public_until": {"type": "string", "default": "", "description": PUBLIC_UNTIL},
+        "private": {"type": "string", "enum": ["", "true", "false"], "default": "", "description": PRIVATE},
         "key": {
             "type": "string",
             "default": "",

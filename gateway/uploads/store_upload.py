@@ -25,7 +25,7 @@ from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import ReceivedFile, WorkLimits
-from common.usecases.announce import announce_images, cache_image
+from common.usecases.announce import announce_images
 from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.record_action import record_replacement
 from gateway.images.add_rendition import RenditionPolicy
@@ -80,8 +80,8 @@ async def store_upload(
     await announce_images(ports, added.displaced)
 
     if not is_new:
-        if request.options.replace and image.given_labels():
-            await cache_image(ports, added.image)  # It has this upload's labels now.
+        if request.options.replace and image.stated_labels():
+            await announce_images(ports, [added.image])  # It has this upload's labels now.
         earlier = await _use_earlier_image(ports, limits, rules, request, repeat=image, earlier=added.image)
         return AcceptedUpload(earlier, is_new=False)
 
@@ -93,7 +93,7 @@ async def _check_not_closed(ports: Ports, limits: WorkLimits, request: UploadReq
     with limits.paid_by(request.payer):
         if await ports.paths.is_closed(image.owner, image.key, image.sha256):
             raise FileTrashed(
-                "This file was trashed, or it left this key while it had a window or hid something. "
+                "This file was trashed, or it left this key while it was private, had a window or hid something. "
                 "Restore its image, or upload it without respect_trash."
             )
 

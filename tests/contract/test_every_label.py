@@ -28,6 +28,7 @@ EXAMPLES = {
     "focus": [0.25, 0.75],
     "public_from": "2020-01-31T17:00:00Z",
     "public_until": "2090-01-31T17:00:00Z",
+    "private": True,
 }
 # A value of each label that has the right type, and that its check refuses.
 INVALID = {
@@ -36,6 +37,7 @@ INVALID = {
     "focus": [2, 2],
     "public_from": "2020-01-31T17:00:00",
     "public_until": "2090-01-31",
+    "private": "perhaps",
 }
 # Only a change can set the focus.
 UPLOADED = [name for name in LABEL_NAMES if name != "focus"]
@@ -114,7 +116,7 @@ async def test_a_change_sets_keeps_and_removes_a_label(world, name):
     await patch(world, image_id, "filename", "other.jpg")
     assert await shown(world, image_id, name) == EXAMPLES[name], "See `_change_of` in gateway/images/routes/image.py"
 
-    await patch(world, image_id, name, None)
+    await patch(world, image_id, name, False if EXAMPLES[name] is True else None)
     assert not await shown(world, image_id, name)
 
 

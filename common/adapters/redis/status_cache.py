@@ -4,7 +4,8 @@ An entry expires after CACHED_SECONDS, and an older version of an image never re
 
 The key `image:ID` holds the image's version, a space, and the image as JSON. Releases that run side by side agree on
 the key and the version, so each replaces the other's older entries. JSON in another release's shape counts as a miss.
-The image's `key_state` is stored as the six fields that every release since 2.0 reads.
+The image's `key_state` is stored as the six fields that every release since 2.0 reads, and `private` as
+stored_privacy.py says.
 """
 
 from datetime import datetime
@@ -17,6 +18,7 @@ from common.adapters.redis.client import RedisClient
 from common.adapters.redis.cluster_mode import KEYS_OF_TWO_SLOTS
 from common.domain.images.image import Image
 from common.domain.images.key_state import key_fields, key_state_of
+from common.domain.images.stored_privacy import privacy_fields, privacy_labels
 from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION
 
 IMAGE = TypeAdapter(Image)
@@ -38,6 +40,12 @@ class _KeyFields(BaseModel):
     trashed_at: datetime | None
     trashed_key: str | None
     trashed_with: UUID | None
+
+
+class _PrivacyFields(BaseModel):
+    private: bool | None
+    public_from: datetime | None
+    start_if_public: datetime | None
 
 
 class RedisStatusCache:
@@ -83,12 +91,14 @@ class RedisStatusCache:
 
 
 def _to_json(image: Image) -> bytes:
-    return to_json(IMAGE.dump_python(image, exclude={"key_state", "omitted_pages"}) | key_fields(image.key_state))
+    fields = IMAGE.dump_python(image, exclude={"key_state", "omitted_pages"})
+    return to_json(fields | key_fields(image.key_state) | privacy_fields(image))
 
 
 def _from_json(image_json: bytes) -> Image:
     fields = from_json(image_json)
     fields["key_state"] = key_state_of(vars(_KeyFields.model_validate(fields)))
+    fields |= privacy_labels(vars(_PrivacyFields.model_validate(fields)))
     return IMAGE.validate_python(fields)
 
 

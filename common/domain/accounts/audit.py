@@ -21,6 +21,8 @@ class Action(StrEnum):
     IMAGE_RENAME = "image.rename"
     IMAGE_REPLACE = "image.replace"
     IMAGE_WINDOW = "image.window"
+    IMAGE_PRIVATE = "image.private"
+    IMAGE_PUBLISH = "image.publish"
     IMAGE_TAKEDOWN = "image.takedown"
     FILE_REFUSE = "file.refuse"
     FILE_ALLOW = "file.allow"

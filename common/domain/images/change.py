@@ -55,7 +55,7 @@ class Change:
 
     @property
     def may_concern_versions(self) -> bool:
-        return self.may_change_key or self.sets_window
+        return self.may_change_key or self.sets_window or "private" in self.labels
 
     @property
     def may_pin(self) -> bool:
@@ -69,8 +69,10 @@ class Change:
     def succeeding(self, image: Image, holder: Upload) -> Image:
         """Returns the image with the window of the holder that it replaces, unless it has one or this change sets it.
 
-        Raises InvalidParameter.
+        It also becomes private if the holder is, unless this change says otherwise. Raises InvalidParameter.
         """
+        if holder.private and self.labels.get("private") is None:
+            image = replace(image, private=True)
         window = image.window if self.sets_window else image.window.inheriting(holder.window)
         if window != image.window:
             check_window(window)
@@ -90,6 +92,8 @@ class Change:
             raise PreconditionFailed("It is an earlier version now, and follows the picture that replaced it.")
         changed = image.relabelled(self.labels)
         checked_metadata(changed.metadata)
+        if not (changed.private or image.private or image.is_waiting):
+            changed = replace(changed, private=image.private)  # None and False differ only for a replacement
         if self.filename:
             changed = replace(changed, filename=self.filename)
         if self.sets_key:

@@ -290,6 +290,7 @@ class Image(Upload):
             focus=upload.focus,
             public_from=upload.public_from,
             public_until=upload.public_until,
+            private=upload.private,
             names=upload.names,
             followers=upload.followers,
             replaces=upload.replaces,

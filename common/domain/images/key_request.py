@@ -1,7 +1,7 @@
 """Decides what becomes of a new image that asks for a key. image_keys.py explains the terms."""
 
 from dataclasses import dataclass, replace
-from typing import cast
+from typing import Any, cast
 from uuid import UUID
 
 from common.domain.images.image import Image, readability_checks
@@ -21,12 +21,14 @@ class KeyRequest:
         asks_to_replace: The image may replace the holder.
         has_default_steps: The upload named no steps, so a stored image with any renditions will do.
         uncovers: The image needn't hide what the holder does.
+        is_private_by_default: The image is private although the upload didn't say so. A stored image stays as it is.
     """
 
     image: Image
     asks_to_replace: bool
     has_default_steps: bool
     uncovers: bool = False
+    is_private_by_default: bool = False
 
     @property
     def may_follow_waiting(self) -> bool:
@@ -59,7 +61,7 @@ class KeyRequest:
         if not (may_replace or displaces(image, holder)):
             return holder
 
-        image = _within_window_of(holder, image)
+        image = _no_more_public_than(holder, image)
         if displaces(image, holder) and image.sha256 == holder.sha256 and holder.kept_placeholder:
             # The copy's placeholder proves that a worker has decoded these bytes, so the upload gets the key at once.
             return with_labels(image, holder)
@@ -68,7 +70,7 @@ class KeyRequest:
     def check(self, holder: Image, waiting: Image | None) -> None:
         """Checks that the image may have its key. Raises KeyTaken in two cases:
 
-        - The image has other bytes, steps or times of its window than the holder, and doesn't ask to replace it.
+        - The image has other bytes, steps, window or `private` than the holder, and doesn't ask to replace it.
         - The image hides less than the holder. That is refused even with `replace=true`, so that no upload and no
           change at an origin uncovers by accident what somebody has hidden.
         """
@@ -78,6 +80,7 @@ class KeyRequest:
             return
         if not displaces(image, latest) and self._repeats(latest):
             self._check_window_of_repeat(latest)
+            self._check_privacy_of_repeat(latest)
             return
 
         may_replace = self.asks_to_replace or latest.is_copy
@@ -106,10 +109,17 @@ class KeyRequest:
         """Returns the image that the upload `confirms` with the upload's labels, or None if that changes nothing."""
         if self.image.is_copy:
             return None
-        changed = replace(confirmed, **self.image.given_labels())
+        changed = replace(confirmed, **self._labels_for(confirmed))
         # The metadata is compared as JSON, because True equals 1 in Python.
         is_unchanged = changed == confirmed and compact(changed.metadata) == compact(confirmed.metadata)
         return None if is_unchanged else changed
+
+    def _labels_for(self, stored: Image) -> dict[str, Any]:
+        """Returns the labels that the upload has stated, without a `private` that would change nothing."""
+        labels = self.image.stated_labels()
+        if self.is_private_by_default or bool(self.image.private) == bool(stored.private):
+            labels.pop("private", None)
+        return labels
 
     def _repeats(self, stored: Image) -> bool:
         """Whether the stored image has the same file and size, and all renditions that the upload asks for."""
@@ -129,6 +139,15 @@ class KeyRequest:
                 "Send replace=true, or PATCH that image.",
             )
 
+    def _check_privacy_of_repeat(self, stored: Image) -> None:
+        """Refuses a repeated upload whose `private` would be dropped."""
+        if not self.asks_to_replace and "private" in self._labels_for(stored):
+            raise KeyTaken(
+                stored.id,
+                f"The image {stored.id} has this key and this file, but {'is' if stored.private else 'is not'} "
+                "private. Send replace=true, or PATCH that image.",
+            )
+
 
 def _version_to_compare(holder: Image, waiting: Image | None) -> Image:
     """Returns the image that a new upload is compared with, which is usually the holder.
@@ -142,13 +161,15 @@ def _version_to_compare(holder: Image, waiting: Image | None) -> Image:
     return waiting if brings_new_steps or bindings_of(waiting) else holder
 
 
-def _within_window_of(holder: Image, image: Image) -> Image:
-    """Lets the image inherit the window at once, because its links work before it has the key.
+def _no_more_public_than(holder: Image, image: Image) -> Image:
+    """Lets the image inherit the window and `private` at once, because its links work before it has the key.
 
     Raises InvalidParameter if the window would end before it starts.
     """
     window = image.window.inheriting(holder.window)
     check_window(window)
+    if holder.private and image.private is None:
+        image = replace(image, private=True)
     return image.with_window(window)
 
 

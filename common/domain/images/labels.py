@@ -18,6 +18,7 @@ class Labels:
 
     `tags` and `metadata` are as label_checks.py returns them. `focus`: the point that crops keep, as fractions from the
     left and the top. `public_from` and `public_until` are the edges of the image's window, in UTC.
+    A `private` image is never public. False differs from None only in that it keeps a replacement from inheriting True.
     """
 
     tags: tuple[str, ...] = ()
@@ -25,6 +26,7 @@ class Labels:
     focus: tuple[Decimal, Decimal] | None = None
     public_from: datetime | None = None
     public_until: datetime | None = None
+    private: bool | None = None
 
     @property
     def window(self) -> Window:
@@ -32,6 +34,14 @@ class Labels:
 
     def with_window(self, window: Window) -> Self:
         return replace(self, public_from=window.public_from, public_until=window.public_until)
+
+    def is_less_public(self, before: Labels) -> bool:
+        """Whether the image has become private, or its window has narrowed."""
+        return (bool(self.private) and not before.private) or self.window.narrows(before.window)
+
+    def stated_labels(self) -> dict[str, Any]:
+        """Returns the labels that are set, and `private` also if it is False."""
+        return self.given_labels() | ({} if self.private is None else {"private": self.private})
 
     def given_labels(self) -> dict[str, Any]:
         """Returns the labels that are set, by their names."""
@@ -50,7 +60,7 @@ class Labels:
         inherited = earlier.given_labels()
         if not with_focus:
             inherited.pop("focus", None)
-        return replace(self, **inherited | self.given_labels())
+        return replace(self, **inherited | self.stated_labels())
 
     def is_pinned_by_labels(self, heir: Labels | None = None) -> bool:
         """Whether a label would be lost with this image. Those that the `heir` has too wouldn't."""

@@ -14,6 +14,7 @@ from common.domain.accounts.ticket import Ticket
 from common.domain.images.image import OriginCopy, Priority
 from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.images.page_names import MAX_NAME_LENGTH
+from common.domain.images.stored_privacy import privacy_fields, privacy_labels
 from common.domain.images.window import Window
 from common.domain.processings.processing import Processing, parse
 from common.errors import Forbidden, InvalidParameter
@@ -22,6 +23,7 @@ from common.formats import OPT_INS, Format, Size
 # A rendition's name, such as `thumb` or `hero-2x`.
 NAME = rf"[a-z][a-z0-9_-]{{0,{MAX_NAME_LENGTH - 1}}}"
 _NAME_PATTERN = re.compile(NAME)
+_TIMES = (*Window._fields, "start_if_public")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -131,6 +133,7 @@ def options_as_text(options: UploadOptions, opt_ins: frozenset[str] = frozenset(
         "sent_names": options.sent_names,
         "priority": options.priority,
         **options.labels.given_labels(),
+        **{name: value for name, value in privacy_fields(options.labels).items() if value is not None},
         "key": options.key,
         "replace": options.replace,
         "uncovers": options.uncovers,
@@ -149,7 +152,9 @@ def stored_options(ticket: Ticket) -> UploadOptions:
     renditions = {name: parse(text, takes_all_pages=True) for name, text in terms["renditions"].items()}
     labels = {name: terms[name] for name in LABEL_NAMES if name in terms}
     labels["tags"] = tuple(labels.get("tags", ()))
-    labels |= {name: datetime.fromisoformat(labels[name]) for name in Window._fields if name in labels}
+    times = {name: datetime.fromisoformat(terms[name]) if name in terms else None for name in _TIMES}
+    labels["public_until"] = times["public_until"]
+    labels |= privacy_labels({"private": terms.get("private"), **times})
     return UploadOptions(
         renditions=renditions,
         is_default=terms.get("is_default", False),

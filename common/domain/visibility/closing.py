@@ -1,6 +1,6 @@
 """Says which files a path must remember, so that no origin and no repeated import shows them again.
 
-Such a file is *closed* at that path. The origin's file would have none of its image's window or hiding.
+Such a file is *closed* at that path. The origin's file would have none of its image's privacy, window or hiding.
 """
 
 from datetime import UTC, datetime
@@ -15,5 +15,7 @@ def leaves_closed(image: Image, *, is_trashing: bool) -> bool:
     A source's copy only goes to the trash by a takedown, which has a record of its own.
     """
     if is_trashing and not image.is_copy:
+        return True
+    if image.private:
         return True
     return not image.window.stays_open(datetime.now(UTC)) or bool(bindings_of(image))

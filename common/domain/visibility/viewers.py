@@ -4,13 +4,13 @@
 |------------------------------------|------------------------------------------------------------------------|
 | the owner or an admin              | everything, also the original                                          |
 | the holder of a link               | exactly the signed steps, while the image is public                    |
-| the holder of a private link       | the same, also outside the image's window                              |
+| the holder of a private link       | the same, also if the image is private or outside its window           |
 | the holder of a signed URL by path | the same, but what the source and the upload hide stays hidden, unless |
 |                                    | the URL lifts that                                                     |
 | a stranger, by an unsigned URL     | the same again, and the URL can lift nothing                           |
 
-An image is *public* unless it is in the trash, has a refused file, is outside its window, or its account is being
-erased. shown_copies.py says when a path must ask its origin before it shows a public copy.
+An image is *public* unless it is private, is in the trash, has a refused file, is outside its window, or its account
+is being erased. shown_copies.py says when a path must ask its origin before it shows a public copy.
 """
 
 from collections.abc import Iterable
@@ -92,17 +92,32 @@ class Standing(NamedTuple):
     is_trashed: bool
     is_refused: bool
     is_being_erased: bool
+    is_private: bool
     window: Window
     bindings: tuple[Binding, ...]
 
     @classmethod
     def public(cls, bindings: tuple[Binding, ...]) -> Self:
         """Returns the standing for the question of what a picture hides, whenever it may be seen."""
-        return cls(is_trashed=False, is_refused=False, is_being_erased=False, window=ALWAYS, bindings=bindings)
+        return cls(
+            is_trashed=False,
+            is_refused=False,
+            is_being_erased=False,
+            is_private=False,
+            window=ALWAYS,
+            bindings=bindings,
+        )
 
     @classmethod
     def of(cls, upload: Upload, bindings: tuple[Binding, ...], *, is_refused: bool) -> Self:
-        return cls(upload.is_trashed, is_refused, is_being_erased=False, window=upload.window, bindings=bindings)
+        return cls(
+            upload.is_trashed,
+            is_refused,
+            is_being_erased=False,
+            is_private=bool(upload.private),
+            window=upload.window,
+            bindings=bindings,
+        )
 
     @classmethod
     def for_owner(cls, image: Image) -> Self:
@@ -112,7 +127,7 @@ class Standing(NamedTuple):
     @property
     def restricts_path(self) -> bool:
         """Whether the owner has limited when the image's path shows it, or how much of it."""
-        return self.window.has_edges or bool(self.bindings)
+        return self.is_private or self.window.has_edges or bool(self.bindings)
 
     def during(self, erasures: ErasingAccounts, owner: str) -> Self:
         """Returns the standing of this owner's image while these accounts are being erased."""
@@ -201,6 +216,8 @@ def view_of(viewer: Viewer, standing: Standing, covers: Iterable[Cover] = ()) ->
         raise _missing(viewer)
     if viewer.way in (Way.PRIVATE_LINK, Way.KEPT_WATERMARK):
         return _WHOLE_PICTURE
+    if standing.is_private:
+        raise _missing(viewer)
     until = _end_of(standing.window, viewer) if standing.window.has_edges else None
     if viewer.way is Way.LINK:
         return View(until=until)
@@ -211,6 +228,11 @@ def view_of(viewer: Viewer, standing: Standing, covers: Iterable[Cover] = ()) ->
         bindings=() if Switch.UPLOAD in lifted else standing.bindings,
         until=until,
     )
+
+
+def has_lasting_links(upload: Upload) -> bool:
+    """Whether the service hands out links to the image that never expire."""
+    return not upload.private
 
 
 def _end_of(window: Window, viewer: Viewer) -> datetime | None:

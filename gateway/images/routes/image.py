@@ -66,6 +66,9 @@ class ImageChange(BaseModel):
     )
     public_from: Edge = Field(None, description=f"{PUBLIC_FROM}; null removes it")
     public_until: Edge = Field(None, description=f"{PUBLIC_UNTIL}; null removes it")
+    private: bool = Field(
+        default_factory=bool, strict=True, description="true lets only a login and a private link show it"
+    )
     key: str | None = Field(
         None, description="moves the image; null removes its key. In the trash, the key that it gets back"
     )
@@ -196,7 +199,7 @@ async def read_original(caller: CallerOrReader, gateway: InGateway, image_id: Im
 async def patch_image(
     caller: Caller, gateway: InGateway, image_id: ImageId, request: Request, current: OnlyIfCurrent = False
 ) -> Response:
-    """Change the file name, tags, metadata, focus, window or key, or trash or restore the image.
+    """Change the file name, tags, metadata, focus, window, `private` or key, or trash or restore the image.
 
     What you leave out stays. With `If-Match`, only if the image still has that ETag."""
     found = await gateway.image(caller, image_id)
@@ -251,6 +254,7 @@ def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_curr
         "metadata": body.metadata,
         "focus": (_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
         **checked_window(body.public_from, body.public_until)._asdict(),
+        "private": body.private,
     }
     return Change(
         filename=safe_name(body.filename, image.content_type) if body.filename else None,

@@ -83,6 +83,7 @@ async def test_an_accepted_upload(world: World) -> None:
         "focus": None,
         "public_from": None,
         "public_until": None,
+        "private": False,
         "is_copy": False,
         "rendition": "default",
         "processing": DEFAULT,

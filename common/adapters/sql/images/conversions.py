@@ -28,9 +28,10 @@ from common.domain.images.rendition import (
     Rendition,
     Result,
 )
+from common.domain.images.stored_privacy import privacy_fields, privacy_labels
 from common.domain.jobs.job import AttemptError, Check, Job, JobState
 
-_CONVERTED = ("names", "followers", "tags", "frames", "embedded")
+_CONVERTED = ("names", "followers", "tags", "frames", "private", "public_from", "embedded")
 # The fields whose columns have the same name and need no conversion.
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name in IMAGES.c and name not in _CONVERTED]
 _OF_ORIGINAL = [field.name for field in fields(Original) if field.name in _OF_UPLOAD]
@@ -52,6 +53,7 @@ def to_upload(row: Row) -> Upload:
         tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
         metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
         focus=None if row["focus_x"] is None else (row["focus_x"], row["focus_y"]),
+        **privacy_labels(row),
         key_state=key_state_of(row),
         kept_placeholder=row["placeholder_color"] and (row["placeholder_color"], row["placeholder_thumbhash"]),
         embedded=to_embedded(row),
@@ -228,6 +230,7 @@ def label_columns(labels: Labels) -> dict[str, Any]:
         "focus_x": focus_x,
         "focus_y": focus_y,
         **{name: getattr(labels, name) or None for name in _PLAIN_LABELS},
+        **privacy_fields(labels),
     }
 
 

@@ -104,6 +104,7 @@ class ImageStore(SlottedStore):
         asks_to_replace: bool = False,
         has_default_steps: bool = False,
         uncovers: bool = False,
+        is_private_by_default: bool = False,
     ) -> AddedImage:
         """Stores a new image as `uploaded`, with a job for each rendition, and returns it.
 
@@ -144,7 +145,7 @@ class ImageStore(SlottedStore):
         async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=is_copy, is_plain=is_plain):
             if is_plain and await self._try_add_plain(image, due_in, max_stored_bytes):
                 return AddedImage(image, displaced=[])
-            request = KeyRequest(image, asks_to_replace, has_default_steps, uncovers)
+            request = KeyRequest(image, asks_to_replace, has_default_steps, uncovers, is_private_by_default)
             return await self._add_in_transaction(request, due_in, key, max_stored_bytes, ticket_id)
 
     @reads

@@ -12,6 +12,7 @@ from sqlmodel import Field, SQLModel
 
 from common.adapters.sql.columns import EXACT_DECIMAL, UtcDateTime
 from common.domain.images.rendition import AskedBy
+from common.domain.images.stored_privacy import NEVER
 
 # The condition of the index `images_trashed`. SQLite uses that index only for queries with the same condition.
 IN_TRASH = text("trashed_at IS NOT NULL AND NOT deleted")
@@ -60,6 +61,9 @@ class ImageRow(SQLModel, table=True):
     focus_y: Decimal | None = Field(sa_column=Column(EXACT_DECIMAL))
     public_from: datetime | None = Field(sa_type=UtcDateTime)
     public_until: datetime | None = Field(sa_type=UtcDateTime)
+    # See common/domain/images/stored_privacy.py. Only `public_from` says for sure whether the image is private.
+    private: bool | None
+    start_if_public: datetime | None = Field(sa_type=UtcDateTime)
 
     # The key and the trash. `replaces` outlives the image that it names.
     # `accepted_at` is when an image came with a key, by the database's clock. The later image wins the key.
@@ -361,6 +365,7 @@ RETIRED_RESULTS: Table = SQLModel.metadata.tables["retired_results"]
 
 # The image is a copy of a source's file.
 IS_COPY = IMAGES.c.copy_checked_at.is_not(None)
+IS_PRIVATE = IMAGES.c.public_from.is_not_distinct_from(NEVER)
 # The image lists this rendition. It doesn't list those that only a link has asked for.
 IS_LISTED = RENDITIONS.c.asked_by != literal_column(f"'{AskedBy.LINK}'", Text)
 # The rendition has its image's id: it is the first that the upload asked for, or a check.

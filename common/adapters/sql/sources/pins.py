@@ -16,7 +16,8 @@ from common.domain.images.labels import Labels
 
 _C = IMAGES.c
 _R = RENDITIONS.alias("pinning").c
-_LABELS = [column for column in _C if column.name in label_columns(Labels())]
+# `private` may be false, which pins nothing. A private image has a `public_from`.
+_LABELS = [column for column in _C if column.name in label_columns(Labels()) and column.name != "private"]
 # The renditions that a copy was stored with don't pin it.
 _WAS_ADDED = ~_R.by_source & (_R.id != _R.image_id)
 # Not for EXISTS, with which PostgreSQL may read all renditions.

@@ -135,7 +135,7 @@ class ChangeSteps:
             yield self._resuming, of_image
         yield from self._update_closed_files(image, changed)
         looks_different = (changed.key, changed.is_trashed, changed.focus) != (image.key, image.is_trashed, image.focus)
-        if looks_different or changed.window.narrows(image.window):
+        if looks_different or changed.is_less_public(image):
             yield self._invalidating, invalidation_row(image.owner, image.id, [image.key, changed.key])
 
         before = _own_columns(image)

@@ -28,7 +28,7 @@ from common.adapters.sql.images.keys.image_keys import (
     withdraw_failed,
     withdraw_losers,
 )
-from common.adapters.sql.images.keys.version_windows import share_window
+from common.adapters.sql.images.keys.version_closing import share_closing
 from common.adapters.sql.images.pictures.focus_followers import queue_followers
 from common.adapters.sql.images.rows import is_image, mark_rows_deleted, read_images
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
@@ -205,5 +205,5 @@ async def _take_versions_along(db: Database, connection: AsyncConnection, image:
         versions += await move_versions(db, connection, image, changed.own_key)
     if image.is_trashed and not changed.is_trashed:
         versions += await restore_versions(db, connection, image)
-    versions += await share_window(db, connection, changed, image.window)
+    versions += await share_closing(db, connection, changed, image)
     return await read_images(connection, list(dict.fromkeys(each.id for each in versions)))

@@ -34,7 +34,7 @@ from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.joint_status import joint_status_is
 from common.adapters.sql.images.keys.closed_files import remember_closed
 from common.adapters.sql.images.keys.earlier_versions import read_versions, trash_all_versions
-from common.adapters.sql.images.keys.version_windows import narrow_versions, share_window
+from common.adapters.sql.images.keys.version_closing import close_versions, share_closing
 from common.adapters.sql.images.listing.trash_and_versions import HAS_FORMER_KEY, WANTS_KEY, is_owned_by, trashed_with
 from common.adapters.sql.images.locks import lock_key, locking
 from common.adapters.sql.images.pictures.focus_followers import queue_followers
@@ -48,6 +48,7 @@ from common.domain.images.focus_followers import Room, must_follow
 from common.domain.images.image import Image, Upload
 from common.domain.images.key_request import KeyRequest
 from common.domain.images.key_state import Awaits, Holds, Superseded, key_fields
+from common.domain.images.labels import Labels
 from common.domain.images.rendition import AskedBy, ImageStatus, Result
 from common.domain.jobs.completion import EndedJob
 from common.domain.jobs.job import Job
@@ -294,8 +295,8 @@ async def confirm_stored(db: Database, connection: AsyncConnection, request: Key
     if relabelled is None:
         await connection.execute(update(IMAGES).where(_C.id == stored.id).values(accepted))
         return stored
-    await share_window(db, connection, relabelled, stored.window)
-    if relabelled.window.narrows(stored.window):
+    await share_closing(db, connection, relabelled, stored)
+    if relabelled.is_less_public(stored):
         await write_invalidation(db, connection, stored.owner, stored.id, [stored.key])
     return await changed_image(db, connection, stored.id, accepted | label_columns(relabelled))
 
@@ -355,7 +356,7 @@ async def allow_uncovering(connection: AsyncConnection, image_id: UUID) -> None:
 async def leave_without_key(db: Database, connection: AsyncConnection, image: Image, heir: Upload | None) -> Image:
     """Keeps a locked holder or replacement as an earlier version, or deletes it if it is a copy that nobody will miss.
 
-    `heir` is the image that has the key afterwards, if any. Its window narrows those of all earlier versions.
+    `heir` is the image that has the key afterwards, if any. No earlier version stays more public than it.
     """
     has_renditions_or_links = await is_in_use(connection, image.id)
     if not image_keys.stays_without_key(image, heir, is_in_use=has_renditions_or_links):
@@ -365,9 +366,9 @@ async def leave_without_key(db: Database, connection: AsyncConnection, image: Im
         await write_invalidation(db, connection, image.owner, image.id, [image.key])
     key = cast(str, image.key_state.key)
     version = await changed_image(db, connection, image.id, key_fields(Superseded(key)))
-    if heir is None or not heir.window.has_edges:
+    if heir is None or not heir.is_less_public(Labels()):
         return version
-    await narrow_versions(db, connection, image.owner, key, heir.window)
+    await close_versions(db, connection, image.owner, key, heir)
     return await read_image(connection, image.id) or version
 
 

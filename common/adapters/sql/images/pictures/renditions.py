@@ -24,9 +24,10 @@ from common.adapters.sql.jobs.states import OF_IMAGE, retrying
 from common.adapters.sql.sources.refusals import is_image_refused
 from common.domain.images.image import Original, Upload
 from common.domain.images.image_edit import ImageEdit, check_room, give_name
+from common.domain.images.labels import Labels
 from common.domain.images.page_names import page_processings
 from common.domain.images.rendition import Rendition
-from common.domain.images.window import Window
+from common.domain.images.stored_privacy import privacy_labels
 from common.domain.jobs.job import Job
 from common.domain.visibility.viewers import Standing
 from common.ports.store_slots import SlottedStore, changes, reads
@@ -62,9 +63,8 @@ class RenditionStore(SlottedStore):
         )
         self._selecting = database.prepared(selecting)
         refusal = is_image_refused(image).label("is_refused"), path_flag(image), image.c.key
-        self._selecting_linked = database.prepared(
-            selecting.add_columns(image.c.public_from, image.c.public_until, *refusal)
-        )
+        privacy = image.c.public_from, image.c.public_until, image.c.private, image.c.start_if_public
+        self._selecting_linked = database.prepared(selecting.add_columns(*privacy, *refusal))
         self._selecting_any = database.prepared(select(RENDITIONS).where(_IS_THE_RENDITION))
 
     @changes
@@ -163,11 +163,13 @@ class RenditionStore(SlottedStore):
         row = await read_with_refusal(self._db, self._selecting_linked, parameters)
         if row is None:
             return None
+        labels = Labels(public_until=row["public_until"], **privacy_labels(row))
         standing = Standing(
             is_trashed=row["trashed_at"] is not None,
             is_refused=bool(row["is_refused"]),
             is_being_erased=False,
-            window=Window(row["public_from"], row["public_until"]),
+            is_private=bool(labels.private),
+            window=labels.window,
             bindings=(),  # a link shows exactly its own steps
         )
         return LinkedRendition(to_rendition(row, row["filename"]), standing)
