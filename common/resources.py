@@ -210,6 +210,7 @@ the first
     trashed_at: datetime | None
     trashed_key: str | None = Field(description="the key that it gets back when it is restored")
     purge_at: datetime | None = Field(description="when it will be deleted from the trash")
+    original_deleted_at: datetime | None = Field(description="when its original was deleted, if only results are left")
     focus: Focus | None = Field(description="the point that crops keep, as fractions from the left and the top")
     public_from: datetime | None = Field(description="its links and paths work only from this time on")
     public_until: datetime | None = Field(description="its links and paths stop working at this time")

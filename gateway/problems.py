@@ -150,6 +150,8 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.TooManyTickets: QUOTA_EXCEEDED,
     errors.TooManyWebhooks: QUOTA_EXCEEDED,
     errors.TooManyRenditions: Kind(409, "too-many-renditions", "Too many renditions"),
+    errors.OriginalDeleted: Kind(409, "original-deleted", "Original deleted"),
+    errors.OriginalNeeded: Kind(409, "original-needed", "Original needed"),
     errors.ResultNotReady: Kind(409, "not-ready", "Not ready"),
     errors.ProcessingFailed: Kind(409, "processing-failed", "Processing failed"),
     errors.TryLater: UNAVAILABLE,

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0076, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0077, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -73,10 +73,13 @@ CREATE TABLE deletions (
     must_list boolean NOT NULL,
     owner text NOT NULL,
     result_key text,
+    original_of uuid,
     CONSTRAINT deletions_pkey PRIMARY KEY (id)
 );
 
 CREATE INDEX deletions_due ON deletions USING btree (due_at, id);
+
+CREATE INDEX deletions_original ON deletions USING btree (original_of) WHERE original_of IS NOT NULL;
 
 CREATE INDEX deletions_owner ON deletions USING btree (owner);
 
@@ -262,6 +265,8 @@ CREATE TABLE images (
     may_uncover boolean,
     start_if_public timestamp with time zone,
     private boolean,
+    original_deleted_at timestamp with time zone,
+    original_restored_at timestamp with time zone,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone) NOT VALID,
@@ -622,13 +627,13 @@ AS $function$
 BEGIN
     IF TG_OP <> 'INSERT' AND NOT OLD.deleted THEN
         INSERT INTO total_changes (owner, tag, images, jobs, size_bytes) VALUES (
-            OLD.owner, '', -1, -(OLD.is_original_only AND NOT OLD.by_source)::integer,
-            CASE WHEN OLD.by_source THEN 0 ELSE -OLD.size_bytes END);
+            OLD.owner, '', -1, -1 * CAST(OLD.is_original_only AND NOT OLD.by_source AS integer),
+            CASE WHEN OLD.by_source OR OLD.original_deleted_at IS NOT NULL THEN 0 ELSE -1 * OLD.size_bytes END);
     END IF;
     IF TG_OP <> 'DELETE' AND NOT NEW.deleted THEN
         INSERT INTO total_changes (owner, tag, images, jobs, size_bytes) VALUES (
-            NEW.owner, '', 1, (NEW.is_original_only AND NOT NEW.by_source)::integer,
-            CASE WHEN NEW.by_source THEN 0 ELSE NEW.size_bytes END);
+            NEW.owner, '', 1, 1 * CAST(NEW.is_original_only AND NOT NEW.by_source AS integer),
+            CASE WHEN NEW.by_source OR NEW.original_deleted_at IS NOT NULL THEN 0 ELSE 1 * NEW.size_bytes END);
     END IF;
     RETURN NULL;
 END $function$;
@@ -834,6 +839,18 @@ CREATE OR REPLACE FUNCTION public.images_texts_removed()
  SET enable_seqscan TO 'off'
 AS $function$ BEGIN DELETE FROM image_texts WHERE image_id = OLD.id; RETURN NULL; END $function$;
 
+CREATE OR REPLACE FUNCTION public.keep_result()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+AS $function$
+BEGIN
+    IF EXISTS (SELECT 1 FROM images WHERE id = NEW.image_id AND original_deleted_at < NEW.retired_at) THEN
+        RAISE check_violation USING MESSAGE = 'the original of this image was deleted, so its results must stay';
+    END IF;
+    RETURN NEW;
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.lock_usage(account text, OUT images bigint, OUT jobs bigint, OUT size_bytes bigint)
  RETURNS record
  LANGUAGE plpgsql
@@ -926,7 +943,7 @@ CREATE TRIGGER image_tags_totals_added AFTER INSERT ON image_tags FOR EACH ROW E
 
 CREATE TRIGGER image_tags_totals_removed AFTER DELETE ON image_tags FOR EACH ROW EXECUTE FUNCTION image_tags_totals_removed();
 
-CREATE TRIGGER images_counted AFTER INSERT OR DELETE OR UPDATE OF deleted, is_original_only, by_source, size_bytes ON images FOR EACH ROW EXECUTE FUNCTION count_image();
+CREATE TRIGGER images_counted AFTER INSERT OR DELETE OR UPDATE OF deleted, is_original_only, by_source, size_bytes, original_deleted_at ON images FOR EACH ROW EXECUTE FUNCTION count_image();
 
 CREATE TRIGGER images_event AFTER UPDATE OF deleted ON images FOR EACH ROW WHEN (new.deleted AND NOT old.deleted) EXECUTE FUNCTION image_deleted();
 
@@ -955,5 +972,7 @@ CREATE TRIGGER renditions_event AFTER UPDATE OF outcome ON renditions FOR EACH R
 CREATE TRIGGER renditions_partly_ended AFTER UPDATE OF outcome, asked_by ON renditions FOR EACH ROW WHEN (('upload'::text = old.asked_by OR 'upload'::text = new.asked_by) AND ((old.outcome IS NULL) <> (new.outcome IS NULL) OR old.asked_by <> new.asked_by)) EXECUTE FUNCTION track_partly_ended();
 
 CREATE TRIGGER renditions_partly_ended_deleted AFTER DELETE ON renditions FOR EACH ROW WHEN (old.asked_by = 'upload'::text) EXECUTE FUNCTION track_partly_ended();
+
+CREATE TRIGGER retired_results_refused BEFORE INSERT ON retired_results FOR EACH ROW EXECUTE FUNCTION keep_result();
 
 CREATE CONSTRAINT TRIGGER total_changes_fold AFTER INSERT ON total_changes DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (mod(new.id, 64::bigint) = 0) EXECUTE FUNCTION fold_totals();

@@ -100,6 +100,7 @@ class Image(TypedDict):
     the point that crops keep, as fractions of the width and the height. A trashed image is deleted at `purge_at`.
     Its links and paths work only from `public_from` until `public_until`. `embedded` is None until its file was read.
     Only a login and a private link show a `private` image, so the `url` of its results is None.
+    With `original_deleted_at`, only its finished pictures are left.
 
     `hides` is what its renditions hide, and a picture that you publish should too. `hiding_renditions` names those that
     hide all of that, each with the steps for a link.
@@ -139,6 +140,7 @@ class Image(TypedDict):
     trashed_at: str | None
     trashed_key: str | None
     purge_at: str | None
+    original_deleted_at: str | None
     rendition: str | None
     result: Result | None
     renditions: dict[str, Rendition]

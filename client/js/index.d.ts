@@ -131,6 +131,8 @@ export interface Image extends TicketImage {
   trashed_key: string | null
   /** When it will be deleted from the trash. */
   purge_at: string | null
+  /** When its original was deleted. Only its finished pictures are left then. */
+  original_deleted_at: string | null
   links: Record<"self" | "status" | "content" | "original", string>
 }
 

@@ -83,6 +83,21 @@ class AddressUnknown(ImageNotFound):
         self.address = address
 
 
+class OriginalDeleted(ImageProcessorError):
+    """A request that needs the original of an image that has only its results left."""
+
+    def __init__(
+        self,
+        detail: str = "This image's original was deleted, so only its finished pictures are left. "
+        "Use one of its `renditions`, or upload the same file again under its key.",
+    ) -> None:
+        super().__init__(detail)
+
+
+class OriginalNeeded(ImageProcessorError):
+    """An original that can't be deleted, because something still depends on it."""
+
+
 class ResultNotReady(ImageProcessorError):
     """A result that was asked for too early."""
 

@@ -73,7 +73,7 @@ async def finish_or_postpone(ports: Ports, deletions: list[Deletion]) -> bool:
 async def finish_deletion(ports: Ports, deletions: list[Deletion]) -> bool:
     """Removes the objects first, and the rows last.
 
-    `deletions` are one rendition's, or one image's, beginning with its own.
+    `deletions` are one rendition's, one original's, or one image's, beginning with its own.
 
     Returns False if they stay due, because the database has to claim the store first.
     Raises Unavailable; then the deletions that are left are still due.
@@ -93,6 +93,8 @@ async def finish_deletion(ports: Ports, deletions: list[Deletion]) -> bool:
     objects += [(Bucket.PROCESSED, each.key) for each in variants]
     if first.is_image:
         objects.append((Bucket.RAW, str(first.id)))
+    elif first.original_of and await _is_original_deleted(ports, first.original_of):
+        objects.append((Bucket.RAW, str(first.original_of)))
     await overlap(lambda each: ports.blobs.delete(*each), objects, BATCH)
     if variants:
         await ports.variants.remove(variants)
@@ -105,6 +107,13 @@ async def finish_deletion(ports: Ports, deletions: list[Deletion]) -> bool:
     if first.is_image:
         DELETED.inc()
     return True
+
+
+async def _is_original_deleted(ports: Ports, image_id: UUID) -> bool:
+    """Somebody else may have finished the same deletion, and an upload may have brought the original back since."""
+    with confirmed_reads():
+        upload = await ports.images.upload(image_id)
+    return upload is None or not upload.has_original
 
 
 async def _result_keys(ports: Ports, deletion: Deletion) -> list[str]:

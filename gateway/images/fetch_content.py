@@ -23,6 +23,7 @@ from common.errors import (
     FileLost,
     ImageNotFound,
     NoSuchRendition,
+    OriginalDeleted,
     ProcessingFailed,
     ResultLost,
     ResultNotReady,
@@ -207,7 +208,7 @@ def content_of(rendition: Rendition) -> Content:
 async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> Content:
     """Finds the file as it was uploaded.
 
-    Raises ImageNotFound, and what `prepare_download` does.
+    Raises ImageNotFound, and what `original_of` does.
     """
     image = await get_image(ports, principal, image_id)
     return await original_of(ports, image)
@@ -216,7 +217,7 @@ async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> C
 async def original_of(ports: Ports, image: Upload) -> Content:
     """Finds the file of an image that the caller may see.
 
-    Raises what `prepare_download` does.
+    Raises OriginalDeleted, and what `prepare_download` does.
     """
     is_in_folder = await prepare_download(ports, image)
     return Content(
@@ -226,7 +227,7 @@ async def original_of(ports: Ports, image: Upload) -> Content:
         size_bytes=image.size_bytes,
         sha256=image.sha256,
         bucket=Bucket.RAW,
-        key=image.raw_key,
+        key=image.raw_object.key,
         belongs_to=image.id,
         in_folder=image if is_in_folder else None,
     )
@@ -308,6 +309,7 @@ async def opened(
         VariantLost: A variant is missing or damaged.
         ResultLost: A rendition's picture is missing or damaged.
         FileLost, Unreadable: An original is missing or damaged.
+        OriginalDeleted: An original has just been deleted.
         ImageNotFound: An original is missing because its image has just been deleted.
     """
     if content.is_variant:
@@ -356,8 +358,10 @@ async def _error_for_lost(ports: Ports, content: Content) -> Exception:
     belongs_to = cast(UUID, content.belongs_to)  # only a variant has none
     if content.is_rendition:
         return ResultLost(belongs_to, content.key)
-    image_still_exists = await ports.images.upload(belongs_to)
-    return FileLost() if image_still_exists else ImageNotFound()
+    upload = await ports.images.upload(belongs_to)
+    if upload is None:
+        return ImageNotFound()
+    return FileLost() if upload.has_original else OriginalDeleted()
 
 
 async def _replay(chunks: list[bytes]) -> AsyncIterator[bytes]:

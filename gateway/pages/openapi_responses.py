@@ -23,6 +23,8 @@ OWN = {
     "refuse_hidden_file": "not-found",
     "allow_hidden_file": "not-found",
     "delete_image": "precondition-failed",
+    "read_original": "original-deleted",
+    "delete_original": "original-needed",
     "issue_ticket": _ONE_MORE,
     "upload_by_ticket": f"{_BY_FORM} {_BY_TICKET}",
     "read_by_ticket": _BY_TICKET,

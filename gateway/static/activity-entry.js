@@ -20,6 +20,7 @@ const ACTIONS = {
   "image.replace": ["Uploaded a replacement for the picture "],
   "image.window": ["Changed when the picture ", " is public"],
   "image.takedown": ["Took the picture ", " down"],
+  "original.delete": ["Deleted the original of the picture "],
   "file.refuse": ["Blocked the file of the picture "],
   "file.allow": ["Allowed the file of the picture ", " again"],
   "key.add": ["Made the API key "],

@@ -41,7 +41,7 @@ async def read_entry(ports: Ports, row_id: UUID) -> Entry | None:
 
 def needed_objects(row: Entry) -> set[tuple[Bucket, str]]:
     """Returns the bucket and key of each object that a final row should have."""
-    file = {(Bucket.RAW, row.original.raw_key)} if row.is_image else set()
+    file = {(Bucket.RAW, row.original.raw_key)} if row.is_image and row.original.has_original else set()
     return file | ({(Bucket.PROCESSED, row.result.key)} if row.result else set())
 
 

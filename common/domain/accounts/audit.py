@@ -24,6 +24,7 @@ class Action(StrEnum):
     IMAGE_PRIVATE = "image.private"
     IMAGE_PUBLISH = "image.publish"
     IMAGE_TAKEDOWN = "image.takedown"
+    ORIGINAL_DELETE = "original.delete"
     FILE_REFUSE = "file.refuse"
     FILE_ALLOW = "file.allow"
     KEY_ADD = "key.add"

@@ -6,6 +6,7 @@ from datetime import timedelta
 from typing import Self
 from uuid import UUID
 
+from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.jobs.job import Job
 
@@ -20,6 +21,7 @@ class Deletion:
     `id`: the rendition's, with which the keys of its objects begin.
     `is_image`: that is also the id of a deleted image, so its original, variants and retired results go too.
     `must_list`: an attempt may have left an object that `result_key` doesn't name.
+    `original_of`: only the original of this image goes, and the image stays. The `id` is then no rendition's.
     """
 
     id: UUID
@@ -27,6 +29,7 @@ class Deletion:
     must_list: bool
     owner: str
     result_key: str | None
+    original_of: UUID | None = None
 
     @classmethod
     def of_job(cls, job: Job) -> Self:
@@ -45,6 +48,11 @@ class Deletion:
     def of_original(cls, image_id: UUID, owner: str) -> Self:
         """Returns the deletion of an image that has no rendition with its id."""
         return cls(id=image_id, is_image=True, must_list=False, owner=owner, result_key=None)
+
+    @classmethod
+    def of_original_alone(cls, image_id: UUID, owner: str) -> Self:
+        """Returns the deletion of an original whose image stays."""
+        return cls(id=uuid7(), is_image=False, must_list=False, owner=owner, result_key=None, original_of=image_id)
 
 
 @dataclass(frozen=True, slots=True)

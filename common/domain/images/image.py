@@ -17,6 +17,7 @@ from common.domain.images.labels import Labels
 from common.domain.images.page_names import page_in, page_processings
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
+from common.errors import OriginalDeleted
 
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
@@ -83,6 +84,7 @@ class Original:
         duration: A video's length in seconds.
         traceparent: The trace of the upload's request (W3C Trace Context).
         copy: Set if a source has fetched the file.
+        original_deleted_at: When the file was deleted, if only the image's results are left.
     """
 
     id: UUID
@@ -99,6 +101,7 @@ class Original:
     duration: float | None = None
     traceparent: str | None = None
     copy: OriginCopy | None = None
+    original_deleted_at: datetime | None = None
 
     @property
     def known_frames(self) -> int | None:
@@ -120,12 +123,23 @@ class Original:
         return self.copy is not None
 
     @property
+    def has_original(self) -> bool:
+        return self.original_deleted_at is None
+
+    def check_has_original(self) -> None:
+        """Raises OriginalDeleted if the file is deleted. Whoever queues a job calls this while the image is locked."""
+        if not self.has_original:
+            raise OriginalDeleted
+
+    @property
     def raw_key(self) -> str:
-        """The file's key in the raw bucket."""
+        """The file's key in the raw bucket, for writing, deleting and looking after it. Readers use `raw_object`."""
         return str(self.id)
 
     @property
     def raw_object(self) -> RawObject:
+        """The file to read. Every reader gets it here. Raises OriginalDeleted."""
+        self.check_has_original()
         return RawObject(self.raw_key, self.size_bytes, self.sha256)
 
 
@@ -284,6 +298,7 @@ class Image(Upload):
             duration=upload.duration,
             traceparent=upload.traceparent,
             copy=upload.copy,
+            original_deleted_at=upload.original_deleted_at,
             key_state=upload.key_state,
             tags=upload.tags,
             metadata=upload.metadata,

@@ -191,7 +191,8 @@ class ImageEdit:
         self.change_upload(self.upload)  # raises the image's version
 
     def add_job(self, requested: Rendition, priority: Priority) -> None:
-        """Adds a rendition that has yet to be made."""
+        """Adds a rendition that has yet to be made. Raises OriginalDeleted."""
+        self.upload.check_has_original()
         self.jobs[requested.id] = new_job(self.upload, requested, priority, self.now)
         self._queued_ids.append(requested.id)
 
@@ -234,8 +235,9 @@ class ImageEdit:
         """Changes the rendition, and queues its job for a fresh series of attempts.
 
         The fence is raised, so that a worker that still runs the job can't store its result. A higher fence also tells
-        a later deletion that several attempts may have left files.
+        a later deletion that several attempts may have left files. Raises OriginalDeleted.
         """
+        self.upload.check_has_original()
         self.change(replace(rendition, attempts=0, remake_failure=None, delay=None))
         job = self.jobs[rendition.id]
         self.jobs[job.id] = replace(job, state=JobState.OFFERED, fence=job.fence + 1, outages=0, crashes=0)
@@ -253,7 +255,9 @@ class ImageEdit:
             self.free(rendition)
 
     def free(self, rendition: Rendition) -> None:
-        """Removes a rendition that the image doesn't list."""
+        """Removes a rendition that the image doesn't list. Without the original, a finished picture stays."""
+        if rendition.result and not self.upload.has_original:
+            return
         job = self.jobs.pop(rendition.id)
         # A result is removed through `retired`. But a job that was claimed and has no result may have left a stray
         # file in a killed attempt, and only a deletion of the rendition's whole folder finds that.

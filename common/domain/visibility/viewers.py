@@ -164,6 +164,7 @@ class Viewed(KeyedOriginal):
             duration=upload.duration,
             traceparent=upload.traceparent,
             copy=upload.copy,
+            original_deleted_at=upload.original_deleted_at,
             key_state=upload.key_state,
             focus=upload.focus,
             is_embedded_read=upload.embedded is not None,

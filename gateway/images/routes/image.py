@@ -23,6 +23,7 @@ from gateway.http.json_bodies import describes_json
 from gateway.http.negotiation import require_json, wants_content
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image, delete_trashed_image
+from gateway.images.delete_original import delete_original
 from gateway.images.fetch_content import Content, content_of, find_content, find_original, first_of
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import read_json
@@ -127,6 +128,7 @@ def images_router() -> APIRouter:
         IMAGE, patch_image, methods=["PATCH"], response_model=ImageResource, openapi_extra=change_request
     )
     router.add_api_route(IMAGE, delete, name="delete_image", methods=["DELETE"], response_model=Deleted)
+    router.delete(f"{IMAGE}/original", name="delete_original", response_model=ImageResource)(delete_only_original)
     return router
 
 
@@ -224,6 +226,14 @@ async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, trashed:
         else:
             await delete_image(gateway.ports, caller, image_id)
     return json_response(Deleted())
+
+
+async def delete_only_original(caller: Caller, gateway: InGateway, image_id: ImageId) -> Response:
+    """Deletes the original, and keeps the image with its finished pictures. No further picture can be made of it."""
+    async with gateway.limits.changes.slot(caller.payer):
+        image = await delete_original(gateway.ports, caller, image_id)
+        resource = await image_resource(gateway, image)
+    return json_response(resource, {"Cache-Control": "no-store"})
 
 
 async def _wait_if_asked(

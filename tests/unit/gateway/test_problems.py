@@ -38,6 +38,8 @@ CONTRACT = {
     (412, "precondition-failed"),
     (409, "idempotency-mismatch"),
     (409, "not-ready"),
+    (409, "original-deleted"),
+    (409, "original-needed"),
     (409, "processing-failed"),
     (409, "quota-exceeded"),
     (409, "too-many-renditions"),

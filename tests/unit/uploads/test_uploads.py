@@ -78,6 +78,7 @@ async def test_an_accepted_upload(world: World) -> None:
         "trashed_at": None,
         "trashed_key": None,
         "purge_at": None,
+        "original_deleted_at": None,
         "delay": None,
         "embedded": {},
         "focus": None,

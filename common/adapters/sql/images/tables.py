@@ -52,6 +52,11 @@ class ImageRow(SQLModel, table=True):
     request_id: str = Field(sa_type=Text)
     traceparent: str | None = Field(sa_type=Text)
 
+    # With `original_deleted_at`, only the results are left, and `size_bytes` counts for no quota.
+    # An original's age counts from `original_restored_at` if an upload has brought it back, and else from `created_at`.
+    original_deleted_at: datetime | None = Field(sa_type=UtcDateTime)
+    original_restored_at: datetime | None = Field(sa_type=UtcDateTime)
+
     # The names and labels. The first four are JSON, as text: jsonb would reorder their members.
     names: str | None = Field(sa_type=Text)
     followers: str | None = Field(sa_type=Text)
@@ -211,6 +216,7 @@ class DeletionRow(SQLModel, table=True):
     must_list: bool
     owner: str = Field(sa_type=Text)
     result_key: str | None = Field(sa_type=Text)
+    original_of: UUID | None
 
 
 class RetiredResultRow(SQLModel, table=True):

@@ -7,6 +7,7 @@ from sqlalchemy import ColumnElement, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.locks import locking, locking_free
 from common.adapters.sql.images.rows import locked_renditions
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
@@ -35,5 +36,6 @@ async def retry_failed(db: Database, job_ids: Sequence[UUID]) -> list[Job]:
 async def _retry_of_locked(
     db: Database, connection: AsyncConnection, has_failed: ColumnElement[bool], image_ids: Sequence[UUID]
 ) -> list[Job]:
-    chosen = locked_renditions(db, has_failed, unindexed(_C.image_id.in_(image_ids)))
+    has_original = of_image(_I.original_deleted_at).is_(None)
+    chosen = locked_renditions(db, has_failed, has_original, unindexed(_C.image_id.in_(image_ids)))
     return await change_jobs_in(db, connection, retrying(db, chosen))

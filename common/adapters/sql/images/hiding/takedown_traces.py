@@ -1,6 +1,6 @@
 """Finds what all attempts at a takedown have ended, and the pictures that bear one of those images as a watermark."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from itertools import batched
@@ -15,6 +15,7 @@ from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.hiding.hidden_files import HAS_HIDDEN_FILE
 from common.adapters.sql.images.listing.trash_and_versions import HAS_FORMER_KEY, WENT_ALONG, is_owned_by
 from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IN_TRASH, IS_COPY, RENDITIONS
+from common.adapters.sql.jobs.states import HAS_JOB
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import EventType
 from common.domain.images.hidden_files import HiddenFile
@@ -77,6 +78,23 @@ async def bearing_marks(db: Database, mark_ids: Sequence[UUID], limit: int) -> l
         if len(found) == limit:
             break
     return found
+
+
+async def marks_in_use(connection: AsyncConnection, image_ids: Collection[UUID]) -> set[UUID]:
+    """Returns which of the images are the watermark of a rendition, also in the trash, or of a remake."""
+    if not image_ids:
+        return set()
+    position = "strpos" if connection.dialect.name == "postgresql" else "instr"
+    only_mark = literal_column(_ONLY_MARK.format(position=position), Text)
+    several = select(_R.processing).where(_HAS_MARK, only_mark == "several")
+    awaited = select(_R.remake_processing).where(HAS_JOB, _R.remake_processing.contains("watermark:"))
+    unindexed_steps = " ".join(await connection.scalars(union(several, awaited)))
+
+    in_use = {image_id for image_id in image_ids if f"watermark:{image_id}" in unindexed_steps}
+    for image_id in set(image_ids) - in_use:
+        if await connection.scalar(select(_R.id).where(_HAS_MARK, only_mark == str(image_id)).limit(1)):
+            in_use.add(image_id)
+    return in_use
 
 
 def _selecting_trashed(hidden_file: HiddenFile) -> Select[*tuple[Any, ...]]:

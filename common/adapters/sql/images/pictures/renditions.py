@@ -87,7 +87,7 @@ class RenditionStore(SlottedStore):
         or is trashed and `even_in_trash` is False.
         Raises TooManyRenditions if the upload would have more than `max_renditions` besides its pages, and
         QuotaExceeded as `ImageStore.add` does, also for a retry.
-        Raises RemakePending as `give_name` does.
+        Raises RemakePending as `give_name` does, and OriginalDeleted if it would have to queue a job without the file.
         """
         async with self._limiter.slot(new.owner, max_stored_bytes), self._db.transaction() as connection:
             # Whoever adds a rendition to this image, or deletes it, waits here.
@@ -103,6 +103,7 @@ class RenditionStore(SlottedStore):
                 await connection.execute(LOCKING_RENDITIONS.with_only_columns(_C.id), image)
             row = await self._selecting_any.one(connection, image | {"of_processing": new.rendition.processing})
             if row is None:
+                upload.check_has_original()
                 await self._check_room(connection, new, upload, name, max_renditions)
                 await self._add_new(connection, new, upload, due_in, max_stored_bytes)
                 job = new
@@ -130,7 +131,7 @@ class RenditionStore(SlottedStore):
     ) -> list[Job]:
         """Queues those of the upload's jobs in `expected_bytes` that `may_be_retried`, and returns them.
 
-        Queues none if the upload is gone or trashed. Raises QuotaExceeded unless all fit.
+        Queues none if the upload is gone or trashed. Raises QuotaExceeded unless all fit, and OriginalDeleted.
         """
         async with self._limiter.slot(upload.owner, max_stored_bytes), self._db.transaction() as connection:
             image = {"of_image": upload.id}
@@ -138,10 +139,12 @@ class RenditionStore(SlottedStore):
             if image_row is None:
                 return []
             rows = await connection.execute(LOCKING_RENDITIONS.where(_C.id.in_(list(expected_bytes))), image)
-            jobs = to_jobs(to_upload(image_row), rows.mappings().all())
+            locked = to_upload(image_row)
+            jobs = to_jobs(locked, rows.mappings().all())
             ids = [job.id for job in jobs if job.may_be_retried(now)]
             if not ids:
                 return []
+            locked.check_has_original()
             await check_quota(connection, upload.owner, sum(expected_bytes[each] for each in ids), max_stored_bytes)
             sizes = case(*((_C.id == each, expected_bytes[each]) for each in ids))
             changing = retrying(self._db, _C.id.in_(ids)).values(reserved_bytes=sizes)
@@ -189,6 +192,7 @@ class RenditionStore(SlottedStore):
         await self._adding.one(connection, row)
 
     async def _retry(self, connection: AsyncConnection, failed: Job, expected_bytes: int, max_bytes: int | None) -> Job:
+        failed.original.check_has_original()
         await check_quota(connection, failed.owner, expected_bytes, max_bytes)
         changing = retrying(self._db, _C.id == failed.id).values(reserved_bytes=expected_bytes)
         [job] = await change_jobs_in(self._db, connection, changing)

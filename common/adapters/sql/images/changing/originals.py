@@ -1,0 +1,117 @@
+"""Records that images have lost their originals, or have them again.
+
+Whoever adds or retries a job locks its image, and refuses if the original is deleted. So an image without its original
+never has a job. An original comes back only while no deletion of its object is left, so none can remove the new file.
+"""
+
+from collections.abc import Collection, Sequence
+from uuid import UUID
+
+from sqlalchemy import select
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from common.adapters.sql.columns import Row
+from common.adapters.sql.connections.database import Database
+from common.adapters.sql.images.adding.owner_limits import check_quota
+from common.adapters.sql.images.changing.deletions import deletion_rows, inserting_deletions
+from common.adapters.sql.images.conversions import to_jobs, to_upload
+from common.adapters.sql.images.hiding.takedown_traces import marks_in_use
+from common.adapters.sql.images.locks import locking, locking_free
+from common.adapters.sql.images.rows import changed_image, read_images, set_columns
+from common.adapters.sql.images.tables import DELETIONS, IMAGES, RENDITIONS
+from common.domain.images.deletion import DELETION_GRACE, Deletion
+from common.domain.images.image import Image
+from common.domain.images.original_deletion import DeletedOriginals, Obstacle, obstacle_in
+from common.errors import Unavailable
+from common.ports.store_slots import SlottedStore, changes
+
+_C = IMAGES.c
+_EXISTING = select(IMAGES).where(~_C.deleted)
+_WITHOUT_ORIGINAL = locking(_EXISTING.where(_C.original_deleted_at.is_not(None)))
+
+
+class OriginalStore(SlottedStore):
+    """A deletion that a method returns is the caller's to finish. Workers take it over after DELETION_GRACE."""
+
+    def __init__(self, database: Database) -> None:
+        self._db = database
+
+    @changes
+    async def delete_originals(self, image_ids: Collection[UUID]) -> DeletedOriginals:
+        """Marks the originals of up to a few hundred images as deleted, and frees their quota.
+
+        It checks each image while that is locked, and skips those with an `Obstacle`. It doesn't look at the object
+        store. An image that somebody else has locked gets a transaction of its own, as locks.py demands.
+        """
+        outcome = DeletedOriginals()
+        async with self._db.transaction() as connection:
+            free = (await connection.execute(locking_free(_EXISTING.where(_C.id.in_(image_ids))))).mappings().all()
+            await self._delete_locked(connection, free, outcome)
+        for image_id in sorted(set(image_ids) - {row["id"] for row in free}):
+            async with self._db.transaction() as connection:
+                rows = (await connection.execute(locking(_EXISTING.where(_C.id == image_id)))).mappings().all()
+                await self._delete_locked(connection, rows, outcome)
+            if not rows:
+                outcome.skipped[image_id] = Obstacle.NO_IMAGE
+        return outcome
+
+    @changes
+    async def delete_original_again(self, image_id: UUID) -> Deletion | None:
+        """Records a deletion for an object that is stored although its image's original is deleted.
+
+        Returns None if the image is gone, or has its original.
+        """
+        async with self._db.transaction() as connection:
+            rows = (await connection.execute(_WITHOUT_ORIGINAL.where(_C.id == image_id))).mappings().all()
+            return (await self._add_deletions(connection, rows))[0] if rows else None
+
+    @changes
+    async def restore_original(self, image_id: UUID, max_stored_bytes: int | None) -> Image | None:
+        """Records that a deleted original is stored again. Returns the image, or None if nothing has changed.
+
+        Raises QuotaExceeded, and Unavailable while a deletion of the object is unfinished.
+        """
+        async with self._db.transaction() as connection:
+            row = (await connection.execute(_WITHOUT_ORIGINAL.where(_C.id == image_id))).mappings().first()
+            if row is None:
+                return None
+            if await connection.scalar(select(DELETIONS.c.id).where(DELETIONS.c.original_of == image_id).limit(1)):
+                detail = "This image's original is still being deleted. Upload it again in a few seconds."
+                raise Unavailable("object store", "an original's deletion is unfinished", detail)
+            await check_quota(connection, row["owner"], row["size_bytes"], max_stored_bytes)
+            restored = {"original_deleted_at": None, "original_restored_at": self._db.current_time()}
+            return await changed_image(self._db, connection, image_id, restored)
+
+    async def _delete_locked(self, connection: AsyncConnection, rows: Sequence[Row], outcome: DeletedOriginals) -> None:
+        obstacles = await _find_obstacles(connection, rows)
+        outcome.skipped |= obstacles
+        allowed = [row for row in rows if row["id"] not in obstacles]
+        if not allowed:
+            return
+        image_ids = [row["id"] for row in allowed]
+        deleted = {"original_deleted_at": self._db.current_time(), "read_due_at": None}
+        await set_columns(self._db, connection, image_ids, deleted)
+        outcome.deletions += await self._add_deletions(connection, allowed)
+        outcome.images += await read_images(connection, image_ids)
+
+    async def _add_deletions(self, connection: AsyncConnection, rows: Sequence[Row]) -> list[Deletion]:
+        deletions = [Deletion.of_original_alone(row["id"], row["owner"]) for row in rows]
+        await connection.execute(inserting_deletions(self._db), deletion_rows(self._db, deletions, DELETION_GRACE))
+        return deletions
+
+
+async def _find_obstacles(connection: AsyncConnection, image_rows: Sequence[Row]) -> dict[UUID, Obstacle]:
+    """Returns the obstacle of each locked image that has one. A worker may end a job meanwhile, but can't add one."""
+    if not image_rows:
+        return {}
+    rendition_rows: dict[UUID, list[Row]] = {row["id"]: [] for row in image_rows}
+    renditions = select(RENDITIONS).where(RENDITIONS.c.image_id.in_(list(rendition_rows)))
+    for row in (await connection.execute(renditions)).mappings():
+        rendition_rows[row["image_id"]].append(row)
+
+    obstacles = {}
+    for upload in map(to_upload, image_rows):
+        if obstacle := obstacle_in(upload, to_jobs(upload, rendition_rows[upload.id])):
+            obstacles[upload.id] = obstacle
+    watermarks = await marks_in_use(connection, rendition_rows.keys() - obstacles.keys())
+    return obstacles | dict.fromkeys(watermarks, Obstacle.WATERMARK)

@@ -1,0 +1,43 @@
+"""Delete an image's original at its owner's request, and keep its results."""
+
+from uuid import UUID
+
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import Principal
+from common.domain.images.image import Image
+from common.domain.images.original_deletion import Obstacle
+from common.errors import ImageNotFound, OriginalNeeded
+from common.ports import Ports
+from common.usecases.delete_originals import mark_originals_deleted, remove_originals
+from common.usecases.record_action import record_image_action
+from gateway.images.get_image import get_current_image
+
+_REFUSALS = {
+    Obstacle.COPY: "This image is a source's copy, whose file is at its origin. Delete the whole copy instead.",
+    Obstacle.NO_RENDITION: "This image has no named rendition, so nothing would be left. Make one with PUT first.",
+    Obstacle.UNFINISHED: "A picture of this image is still being made. Try again when it is finished.",
+    Obstacle.FAILED: "A rendition of this image has failed. Retry it or delete it first.",
+    Obstacle.WATERMARK: "This image is the watermark of a picture or a source, which needs its original.",
+    Obstacle.RESULT_LOST: "A picture of this image is lost. Fetch its renditions first, which makes it again.",
+}
+
+
+async def delete_original(ports: Ports, principal: Principal, image_id: UUID) -> Image:
+    """Deletes an image's original unless that is deleted already, and returns the image.
+
+    Raises ImageNotFound if the caller can't see the image, OriginalNeeded, and Unavailable.
+    """
+    await get_current_image(ports, principal, image_id)
+    deleted = await mark_originals_deleted(ports, [image_id])
+    match deleted.skipped.get(image_id):
+        case None:
+            [image] = deleted.images
+            await record_image_action(ports, principal.actor, Action.ORIGINAL_DELETE, image)
+            await remove_originals(ports, deleted)
+            return image
+        case Obstacle.DELETED_ALREADY:
+            return await get_current_image(ports, principal, image_id)
+        case Obstacle.NO_IMAGE:
+            raise ImageNotFound
+        case obstacle:
+            raise OriginalNeeded(_REFUSALS[obstacle])
