@@ -209,8 +209,9 @@ the first
     trashed: bool = Field(validation_alias="is_trashed")
     trashed_at: datetime | None
     trashed_key: str | None = Field(description="the key that it gets back when it is restored")
-    purge_at: datetime | None = Field(description="when it will be deleted from the trash")
     original_deleted_at: datetime | None = Field(description="when its original was deleted, if only results are left")
+    purge_at: datetime | None = Field(description="when it will be deleted from the trash; null while it is held")
+    hold: bool = Field(description="nothing deletes it or its original, until an admin ends the hold")
     focus: Focus | None = Field(description="the point that crops keep, as fractions from the left and the top")
     public_from: datetime | None = Field(description="its links and paths work only from this time on")
     public_until: datetime | None = Field(description="its links and paths stop working at this time")

@@ -127,6 +127,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.ImageTrashed: NOT_FOUND,
     errors.WebhookNotFound: NOT_FOUND,
     errors.AccountNotFound: NOT_FOUND,
+    errors.OnHold: Kind(409, "on-hold", "On hold"),
     errors.AccountInUse: Kind(409, "account-in-use", "Account in use"),
     errors.AccountErasing: Kind(409, "account-erasing", "Account is being erased"),
     errors.LinkExpired: Kind(410, "link-expired", "Link expired"),

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0077, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0078, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -167,6 +167,14 @@ CREATE INDEX hidden_files_sha256 ON hidden_files USING btree (sha256);
 
 CREATE INDEX hidden_files_size_bytes ON hidden_files USING btree (size_bytes);
 
+CREATE TABLE holds (
+    image_id uuid NOT NULL,
+    covered_id uuid NOT NULL,
+    CONSTRAINT holds_pkey PRIMARY KEY (image_id, covered_id)
+);
+
+CREATE INDEX holds_covered ON holds USING btree (covered_id);
+
 CREATE TABLE idempotency_keys (
     owner text NOT NULL,
     key text NOT NULL,
@@ -267,6 +275,7 @@ CREATE TABLE images (
     private boolean,
     original_deleted_at timestamp with time zone,
     original_restored_at timestamp with time zone,
+    hold boolean DEFAULT false NOT NULL,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone) NOT VALID,
@@ -277,6 +286,8 @@ CREATE INDEX images_charged ON images USING btree (charged_to, use_score, size_b
 
 CREATE INDEX images_former_key ON images USING btree (former_key, owner, id) WHERE former_key IS NOT NULL AND NOT deleted;
 
+CREATE INDEX images_held ON images USING btree (id) WHERE hold;
+
 CREATE UNIQUE INDEX images_key ON images USING btree (key, owner) WHERE key IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_not_private ON images USING btree (id, owner) WHERE private IS NOT TRUE AND trashed_at IS NULL AND NOT deleted;
@@ -284,6 +295,8 @@ CREATE INDEX images_not_private ON images USING btree (id, owner) WHERE private 
 CREATE INDEX images_other_key ON images USING btree (owner, COALESCE(trashed_key, wanted_key, former_key) COLLATE "C") WHERE COALESCE(trashed_key, wanted_key, former_key) IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_owner ON images USING btree (owner, id);
+
+CREATE INDEX images_owner_held ON images USING btree (owner, id) WHERE hold;
 
 CREATE INDEX images_owner_taken ON images USING btree (owner, taken_at, id) WHERE taken_at IS NOT NULL AND NOT deleted;
 
@@ -298,6 +311,8 @@ CREATE INDEX images_replacing ON images USING btree (id) WHERE wanted_key IS NOT
 CREATE INDEX images_sha256 ON images USING btree (sha256, owner, id);
 
 CREATE INDEX images_taken ON images USING btree (taken_at, id) WHERE taken_at IS NOT NULL AND NOT deleted;
+
+CREATE INDEX images_to_purge ON images USING btree (trashed_at) WHERE trashed_at IS NOT NULL AND NOT deleted AND NOT hold;
 
 CREATE INDEX images_trashed ON images USING btree (trashed_at) WHERE trashed_at IS NOT NULL AND NOT deleted;
 
@@ -839,6 +854,27 @@ CREATE OR REPLACE FUNCTION public.images_texts_removed()
  SET enable_seqscan TO 'off'
 AS $function$ BEGIN DELETE FROM image_texts WHERE image_id = OLD.id; RETURN NULL; END $function$;
 
+CREATE OR REPLACE FUNCTION public.keep_held_account()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+    -- Whoever sets a hold has this lock, and then looks for an erasure.
+    PERFORM pg_advisory_xact_lock(7240177);
+    IF EXISTS (SELECT 1 FROM images WHERE owner = NEW.account AND hold) THEN
+        RAISE EXCEPTION 'the account has an image on hold, so it cannot be erased';
+    END IF;
+    RETURN NEW;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.keep_held_image()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RAISE EXCEPTION 'the image is on hold, so it cannot be deleted';
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.keep_result()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -937,6 +973,8 @@ FROM webhooks WHERE enabled AND owner IN (NEW.owner, '*') AND types LIKE '%"' ||
 
 CREATE CONSTRAINT TRIGGER erasures_fold AFTER DELETE ON erasures DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fold_totals();
 
+CREATE TRIGGER erasures_hold BEFORE INSERT ON erasures FOR EACH ROW EXECUTE FUNCTION keep_held_account();
+
 CREATE TRIGGER events_deliveries AFTER INSERT ON events FOR EACH ROW EXECUTE FUNCTION write_deliveries();
 
 CREATE TRIGGER image_tags_totals_added AFTER INSERT ON image_tags FOR EACH ROW EXECUTE FUNCTION image_tags_totals_added();
@@ -952,6 +990,8 @@ CREATE TRIGGER images_folders_added AFTER INSERT ON images FOR EACH ROW WHEN (ne
 CREATE TRIGGER images_folders_changed AFTER UPDATE OF key, deleted ON images FOR EACH ROW WHEN (old.key IS NOT NULL OR new.key IS NOT NULL) EXECUTE FUNCTION images_folders_changed();
 
 CREATE TRIGGER images_folders_removed AFTER DELETE ON images FOR EACH ROW WHEN (old.key IS NOT NULL AND NOT old.deleted) EXECUTE FUNCTION images_folders_removed();
+
+CREATE TRIGGER images_hold BEFORE UPDATE OF deleted, hold ON images FOR EACH ROW WHEN (new.deleted AND (old.hold OR new.hold)) EXECUTE FUNCTION keep_held_image();
 
 CREATE TRIGGER images_tags_added AFTER INSERT ON images FOR EACH ROW WHEN (new.tags IS NOT NULL) EXECUTE FUNCTION images_tags_added();
 

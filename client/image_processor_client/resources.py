@@ -141,6 +141,7 @@ class Image(TypedDict):
     trashed_key: str | None
     purge_at: str | None
     original_deleted_at: str | None
+    hold: bool
     rendition: str | None
     result: Result | None
     renditions: dict[str, Rendition]

@@ -133,6 +133,8 @@ export interface Image extends TicketImage {
   purge_at: string | null
   /** When its original was deleted. Only its finished pictures are left then. */
   original_deleted_at: string | null
+  /** Nothing deletes it or its original, until an admin ends the hold. */
+  hold: boolean
   links: Record<"self" | "status" | "content" | "original", string>
 }
 

@@ -28,6 +28,7 @@ from common.errors.images import ImageTrashed as ImageTrashed
 from common.errors.images import InvalidPath as InvalidPath
 from common.errors.images import NoSuchRendition as NoSuchRendition
 from common.errors.images import NotYetPublic as NotYetPublic
+from common.errors.images import OnHold as OnHold
 from common.errors.images import OriginalDeleted as OriginalDeleted
 from common.errors.images import OriginalNeeded as OriginalNeeded
 from common.errors.images import PreconditionFailed as PreconditionFailed

@@ -55,6 +55,15 @@ class ImageTrashed(ImageNotFound):
         super().__init__(detail)
 
 
+class OnHold(ImageProcessorError):
+    """A hold keeps the image, and so also its original and its account."""
+
+    def __init__(
+        self, detail: str = 'This image is on hold, so nothing was deleted. An admin can PATCH it with {"hold": false}.'
+    ) -> None:
+        super().__init__(detail)
+
+
 class NotYetPublic(ImageNotFound):
     """An image that acts as a missing one before `public_from`. No cache may keep that answer beyond this time."""
 

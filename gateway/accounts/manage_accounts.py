@@ -92,7 +92,7 @@ async def erase_account(ports: Ports, erasing: ErasingAccounts, caller: Principa
 
     Repeating it does no harm.
 
-    Raises AccountNotFound, and AccountInUse for the caller's own account or a source's owner.
+    Raises AccountNotFound, OnHold, and AccountInUse for the caller's own account or a source's owner.
     """
     _check_admin(caller)
     if account == caller.subject:

@@ -10,7 +10,7 @@ from common.domain.images.change import Change
 from common.domain.images.focus_followers import Room, marks_of_followers
 from common.domain.images.image import Image
 from common.domain.jobs.job import Lane
-from common.errors import ImageNotFound, PreconditionFailed
+from common.errors import Forbidden, ImageNotFound, PreconditionFailed
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.usecases.announce import announce_images, cache_image
@@ -40,9 +40,11 @@ async def change_image(
     `found`: the image as the caller has read it. `crops`: the rules for the renditions that follow the focus. Only a
     change that sets the focus needs them.
 
-    Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change`
-    do.
+    Raises ImageNotFound if the caller can't see it, Forbidden, and what `keep_original`, `read_on_worker` and
+    `ImageStore.change` do.
     """
+    if change.hold is not None and not principal.is_admin:
+        raise Forbidden("Only the role admin may set or end a hold.")
     if crops and "focus" in change.labels:
         with limits.paid_by(principal.payer):
             change = await _with_rules_for_crops(ports, found, change, crops)
@@ -89,6 +91,9 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
         record_image_action(ports, principal.actor, each, image, changed.before)
         for each in _actions(changed.before, image)
     ]
+    if changed.has_changed_hold:
+        action = Action.IMAGE_HOLD if change.hold else Action.IMAGE_RELEASE
+        writes.append(record_image_action(ports, principal.actor, action, image))
     if changed.replaced_id:
         writes.append(record_replacement(ports, principal.actor, image, changed.replaced_id))
     # Started together, so that a cancelled request doesn't lose the later entries.

@@ -44,8 +44,8 @@ async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> No
 
     If only the object store is unavailable, the image is still out of sight, and a worker removes its objects later.
 
-    Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is
-    unavailable.
+    Raises ImageNotFound if the caller can't see the image, OnHold, and Unavailable if the database or the object store
+    is unavailable.
     """
     owner = None if principal.is_admin else principal.subject
     if principal.also_sees:

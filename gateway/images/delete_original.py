@@ -6,7 +6,7 @@ from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image
 from common.domain.images.original_deletion import Obstacle
-from common.errors import ImageNotFound, OriginalNeeded
+from common.errors import ImageNotFound, OnHold, OriginalNeeded
 from common.ports import Ports
 from common.usecases.delete_originals import mark_originals_deleted, remove_originals
 from common.usecases.record_action import record_image_action
@@ -25,7 +25,7 @@ _REFUSALS = {
 async def delete_original(ports: Ports, principal: Principal, image_id: UUID) -> Image:
     """Deletes an image's original unless that is deleted already, and returns the image.
 
-    Raises ImageNotFound if the caller can't see the image, OriginalNeeded, and Unavailable.
+    Raises ImageNotFound if the caller can't see the image, OnHold, OriginalNeeded, and Unavailable.
     """
     await get_current_image(ports, principal, image_id)
     deleted = await mark_originals_deleted(ports, [image_id])
@@ -39,5 +39,7 @@ async def delete_original(ports: Ports, principal: Principal, image_id: UUID) ->
             return await get_current_image(ports, principal, image_id)
         case Obstacle.NO_IMAGE:
             raise ImageNotFound
+        case Obstacle.HELD:
+            raise OnHold
         case obstacle:
             raise OriginalNeeded(_REFUSALS[obstacle])

@@ -19,12 +19,12 @@ _BY_TICKET = "invalid-ticket ticket-expired validation rate-limited unavailable"
 # The problems that only some operations have, by their id, which is the route's name.
 OWN = {
     "upload_image": f"{_BY_FORM} trashed-file",
-    "patch_image": "precondition-failed key-taken would-uncover hidden-file",
+    "patch_image": "precondition-failed key-taken would-uncover hidden-file on-hold account-erasing",
     "refuse_hidden_file": "not-found",
     "allow_hidden_file": "not-found",
-    "delete_image": "precondition-failed",
     "read_original": "original-deleted",
-    "delete_original": "original-needed",
+    "delete_original": "original-needed on-hold",
+    "delete_image": "precondition-failed on-hold",
     "issue_ticket": _ONE_MORE,
     "upload_by_ticket": f"{_BY_FORM} {_BY_TICKET}",
     "read_by_ticket": _BY_TICKET,
@@ -49,6 +49,7 @@ OWN = {
     "show_picture": f"invalid-link link-expired processing-failed unavailable {_ONE_MORE}",
     "show_by_path": "invalid-link link-expired validation invalid-processing too-large unsupported-media-type "
     "rate-limited processing-failed too-many-renditions origin-failed unavailable",
+    "delete_account": "on-hold",
     "patch_account": "account-erasing",
     "purge_pictures": "not-found origin-failed",
     "take_url_down": "not-found key-taken origin-failed",

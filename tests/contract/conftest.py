@@ -24,6 +24,7 @@ POOL_SIZE = 20
 TABLES = [
     "renditions",
     "images",
+    "holds",
     "image_tags",
     "image_texts",
     "image_folders",

@@ -1,7 +1,7 @@
 """Delete images that are older than the operator wants to keep them, or that have been in the trash for long enough.
 
 This marks them as deleted, and the loop of deletions removes their objects. An image that isn't final doesn't expire
-until it is.
+until it is, and a held one not until its hold has ended.
 """
 
 from collections.abc import Container
@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from common.domain.images.entry import Entry
+from common.errors import OnHold
 from common.observability.telemetry import EXPIRED, about, log
 from common.ports import Ports
 from common.usecases.announce import announce_images
@@ -27,18 +28,28 @@ async def expire_images(
     uploaded_before = min(await ports.upkeep.now(), now or datetime.now(UTC)) - age
     count = 0
     after: UUID | None = None
-    while rows := [row for row in await ports.upkeep.scan(after, BATCH) if row.created_at < uploaded_before]:
+    while rows := await _uploaded_before(ports, uploaded_before, after):
         for row in rows:
             if row.id in exempt or not await _is_final(ports, row):
                 continue
-            if expired := await ports.images.mark_deleted(row.id, None, timedelta(0), spared=exempt):
+            try:
+                expired = await ports.images.mark_deleted(row.id, None, timedelta(0), spared=exempt)
+            except OnHold:  # since the scan
+                continue
+            if expired:
                 with about(row.original):
                     await announce_images(ports, [expired.image])
                     log.info("image expired")
                 EXPIRED.inc()
                 count += 1
         after = rows[-1].id
+    if held := await ports.upkeep.count_held(uploaded_before, trashed=False):
+        log.info("retention skipped images on hold", images=held)
     return count
+
+
+async def _uploaded_before(ports: Ports, before: datetime, after: UUID | None) -> list[Entry]:
+    return [row for row in await ports.upkeep.scan(after, BATCH, with_held=False) if row.created_at < before]
 
 
 async def _is_final(ports: Ports, row: Entry) -> bool:
@@ -58,6 +69,12 @@ async def empty_trash(ports: Ports, age: timedelta, *, now: datetime | None = No
     before = min(await ports.upkeep.now(), now or datetime.now(UTC)) - age
     while image_ids := await ports.upkeep.trashed_before(before, BATCH):
         for image_id in image_ids:
-            if purged := await ports.upkeep.purge(image_id, before):
+            try:
+                purged = await ports.upkeep.purge(image_id, before)
+            except OnHold:  # since the query
+                continue
+            if purged:
                 await announce_images(ports, [purged.image])
                 log.info("image purged from the trash", image_id=str(image_id), request_id=purged.image.request_id)
+    if held := await ports.upkeep.count_held(before, trashed=True):
+        log.info("the trash keeps images on hold", images=held)

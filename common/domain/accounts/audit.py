@@ -23,6 +23,8 @@ class Action(StrEnum):
     IMAGE_WINDOW = "image.window"
     IMAGE_PRIVATE = "image.private"
     IMAGE_PUBLISH = "image.publish"
+    IMAGE_HOLD = "image.hold"
+    IMAGE_RELEASE = "image.release"
     IMAGE_TAKEDOWN = "image.takedown"
     ORIGINAL_DELETE = "original.delete"
     FILE_REFUSE = "file.refuse"

@@ -24,6 +24,7 @@ class Change:
 
     `filename` replaces the image's, unless it is None. `labels`: those to change, as `Labels.relabelled` takes them.
     `key` counts only with `sets_key`, because None removes it. `trashed`: None leaves that as it is.
+    `hold`: sets or ends the image's own hold. The store does that, because it concerns earlier versions too.
     `versions`: the image must have one of them; None means any. `is_readable`: a worker has read the image's file.
     `is_for_current`: the image must not be an earlier version.
     `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
@@ -37,6 +38,7 @@ class Change:
     key: str | None = None
     sets_key: bool = False
     trashed: bool | None = None
+    hold: bool | None = None
     versions: frozenset[int] | None = None
     is_for_current: bool = False
     is_readable: bool = False
@@ -55,12 +57,12 @@ class Change:
 
     @property
     def may_concern_versions(self) -> bool:
-        return self.may_change_key or self.sets_window or "private" in self.labels
+        return self.hold is not None or self.may_change_key or self.sets_window or "private" in self.labels
 
     @property
     def may_pin(self) -> bool:
-        """Whether it gives a label a value, which pins a source's copy."""
-        return any(self.labels.values())
+        """Whether it gives a label a value or sets a hold, which pins a source's copy."""
+        return bool(self.hold) or any(self.labels.values())
 
     def replaces(self, holder: Image) -> bool:
         """Whether the image is to take its new key from this one, which becomes an earlier version."""

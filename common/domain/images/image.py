@@ -173,6 +173,8 @@ class Upload(KeyedOriginal, Labels):
         own_version, changed_at: The count and the time of changes that concern no rendition, such as new labels.
         kept_placeholder: The mean colour and the ThumbHash, if the upload asked for no rendition.
         embedded: What the file says about itself, or None until a worker has read that.
+        hold: Nothing may delete the image or its file. It has a hold of its own, or is an earlier version that another
+            image's hold covers. Unlike the labels, it passes to no replacement.
     """
 
     names: dict[str, str] = field(default_factory=dict, hash=False)
@@ -182,6 +184,7 @@ class Upload(KeyedOriginal, Labels):
     changed_at: datetime | None = field(default=None, compare=False)
     kept_placeholder: tuple[str, str] | None = None
     embedded: Embedded | None = None
+    hold: bool = False
 
     @property
     def is_waiting(self) -> bool:
@@ -313,6 +316,7 @@ class Image(Upload):
             changed_at=upload.changed_at,
             kept_placeholder=upload.kept_placeholder,
             embedded=upload.embedded,
+            hold=upload.hold,
             priority=priority,
             created_at=created_at,
             updated_at=max(change_times, default=created_at),
@@ -442,8 +446,8 @@ class Retention:
     keep_for: timedelta | None = None
 
     def purge_at(self, image: Image) -> datetime | None:
-        """Returns when a trashed image may be deleted, or None if the image isn't in the trash."""
-        if not isinstance(image.key_state, InTrash):
+        """Returns when a trashed image may be deleted, or None if the image isn't in the trash, or is held."""
+        if image.hold or not isinstance(image.key_state, InTrash):
             return None
         end = image.key_state.at + self.trash_for
         return end if self.keep_for is None else min(end, image.created_at + self.keep_for)

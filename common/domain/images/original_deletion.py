@@ -17,6 +17,7 @@ class Obstacle(StrEnum):
 
     NO_IMAGE = "no-image"
     DELETED_ALREADY = "deleted-already"
+    HELD = "held"
     COPY = "copy"
     NO_RENDITION = "no-rendition"
     UNFINISHED = "unfinished"
@@ -44,6 +45,8 @@ def obstacle_in(upload: Upload, jobs: Sequence[Job]) -> Obstacle | None:
     """Returns why an image's own state doesn't let its original go, or None. `jobs` are all of the image's."""
     if not upload.has_original:
         return Obstacle.DELETED_ALREADY
+    if upload.hold:
+        return Obstacle.HELD
     if upload.is_copy:
         return Obstacle.COPY
     if not processings_by_name(upload, (job.rendition for job in jobs)):

@@ -82,6 +82,11 @@ class ImageChange(BaseModel):
     trashed: bool = Field(
         default_factory=bool, strict=True, description="true trashes it with its earlier versions; false restores them"
     )
+    hold: bool = Field(
+        default_factory=bool,
+        strict=True,
+        description="admins only: true keeps it and its earlier versions from deletion",
+    )
 
     @field_validator("focus", mode="wrap")
     @classmethod
@@ -218,7 +223,7 @@ async def patch_image(
 async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, trashed: OnlyIfTrashed = False) -> Response:
     """Deletes the image with its original and result, even while it is being processed.
 
-    Its earlier versions go to the trash.
+    Its earlier versions go to the trash. An image on hold gets 409.
     """
     async with gateway.limits.changes.slot(caller.payer):
         if trashed:
@@ -274,6 +279,7 @@ def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_curr
         overwrites=body.replace,
         uncovers=body.uncover,
         trashed=body.trashed if "trashed" in given else None,
+        hold=body.hold if "hold" in given else None,
         versions=versions_matched(request),
         is_for_current=is_for_current,
     )

@@ -71,6 +71,7 @@ async def test_the_revisions_make_the_tables(migrated: str) -> None:
         "alembic_version",
         "hidden_files",
         "trashed_files",
+        "holds",
         "idempotency_keys",
         "image_folders",
         "image_tags",

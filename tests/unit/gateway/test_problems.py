@@ -49,6 +49,7 @@ CONTRACT = {
     (409, "not-uploaded"),
     (409, "account-erasing"),
     (409, "account-in-use"),
+    (409, "on-hold"),
     (422, "import-failed"),
     (410, "events-expired"),
     (413, "too-large"),

@@ -535,13 +535,16 @@ DEEDS = {
     "expire": Deed(
         one_that_was_kept_for_long,
         expire,
-        f"upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
-        "upkeep.claim_chore upkeep.now upkeep.trashed_before upkeep.now upkeep.remove_rollback_files "
+        f"upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan upkeep.count_held "
+        "upkeep.claim_chore upkeep.now upkeep.trashed_before upkeep.count_held upkeep.now "
+        "upkeep.remove_rollback_files "
         "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets "
         "blobs.is_shared blobs.keys upkeep.scan upkeep.claim_chore",
     ),
     "empty the trash": Deed(
-        one_in_the_trash, purge, f"upkeep.now upkeep.trashed_before upkeep.purge {GONE} upkeep.trashed_before"
+        one_in_the_trash,
+        purge,
+        f"upkeep.now upkeep.trashed_before upkeep.purge {GONE} upkeep.trashed_before upkeep.count_held",
     ),
     "read": Deed(one_that_nobody_has_read, read, "cache.get images.get cache.put"),
 }

@@ -86,6 +86,7 @@ async def test_an_accepted_upload(world: World) -> None:
         "public_until": None,
         "private": False,
         "is_copy": False,
+        "hold": False,
         "rendition": "default",
         "processing": DEFAULT,
         "priority": "normal",

@@ -15,13 +15,15 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.erasure_check import name_digest
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS, WEBHOOKS
 from common.adapters.sql.events.webhooks import is_active
+from common.adapters.sql.images.locks import LOCKING_TAKEDOWNS
 from common.adapters.sql.images.rows import mark_many_deleted
-from common.adapters.sql.images.tables import DELETIONS, HIDDEN_FILES, IMAGES, KEYS, TRASHED_FILES
+from common.adapters.sql.images.tables import DELETIONS, HIDDEN_FILES, IMAGES, IS_HELD, KEYS, TRASHED_FILES
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.accounts.ticket import Ticket
 from common.domain.events.event import EventType
 from common.domain.images.deletion import DeletedImage
 from common.domain.images.hidden_files import ERASED_OWNER
+from common.errors import OnHold
 from common.ports.store_slots import SlottedStore, changes, reads, searches
 
 _C = IMAGES.c
@@ -83,9 +85,12 @@ class AccountStore(SlottedStore):
         """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
 
         The webhooks for everybody that it has created become its own, so they get no more events of others.
+
+        Raises OnHold if one of its images is held, and then changes nothing.
         """
         new = self._db.insert(ERASURES).values(account=account, began_at=self._db.current_time())
         async with self._db.transaction() as connection:
+            await self._check_no_hold(connection, account)
             await connection.execute(new.on_conflict_do_nothing(index_elements=[ERASURES.c.account]))
             # Its webhooks must outlive its keys, to tell of the deletions. Paused ones stay paused.
             is_paused = has_key_ended(_W.key_hash, self._db.current_time())
@@ -209,6 +214,15 @@ class AccountStore(SlottedStore):
     async def forget_erasures(self, keep_for: timedelta) -> None:
         """Removes the digests of the erasures that ended longer ago."""
         await self._db.execute(delete(RECENT_ERASURES).where(RECENT_ERASURES.c.erased_at <= self._db.after(-keep_for)))
+
+    async def _check_no_hold(self, connection: AsyncConnection, account: str) -> None:
+        if self._db.is_postgres:
+            await connection.execute(LOCKING_TAKEDOWNS)
+        if count := await connection.scalar(select(func.count()).where(IS_HELD, _C.owner == account)):
+            raise OnHold(
+                f"This account has images on hold ({count}), so nothing was erased. "
+                "List them with hold=true, also in the trash, and end their holds first."
+            )
 
     async def _remember(self, connection: AsyncConnection, account: str) -> None:
         now = {"erased_at": self._db.current_time()}

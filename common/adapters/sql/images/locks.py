@@ -12,7 +12,8 @@ can't be told from their ids, so the key's lock decides: **only a transaction th
 waits for more than one of them**, or for the renditions of more than one. It may take them in any order.
 
 A batch that locks no keys takes the rows that are free, and then waits for each other one in a transaction of its own.
-Only a takedown waits for several images that have no key, so takedowns run one at a time.
+Only a takedown or a change of a hold waits for several images that have no key, so these run one at a time. The
+beginning of an erasure takes its turn among them, so that it sees every hold.
 
 Whoever changes an image, adds or retries a rendition, or deletes one, locks the image. A worker's ordinary statements
 lock only renditions. A new kind of change gets a row in tests/contract/test_lock_order.py.
@@ -78,3 +79,26 @@ def selecting_keys(is_chosen: ColumnElement[bool]) -> Select[Any]:
 def key_names(rows: Iterable[Row]) -> set[str]:
     """Converts the rows of `selecting_keys` to names for LOCKING_KEYS."""
     return {f"{row['owner']} {row[column]}" for row in rows for column in _KEY_COLUMNS if row[column]}
+
+
+async def lock_with_keys(
+    connection: AsyncConnection, is_chosen: ColumnElement[bool], further_names: Iterable[str] = ()
+) -> set[str] | None:
+    """Locks any images with their keys on PostgreSQL, and returns the locked `key_names`, with the further ones.
+
+    Returns None if an image has got another key meanwhile. Keys must be locked before images, so the caller has to
+    begin a new transaction then.
+    """
+
+    async def read_names(keys: Select[Any]) -> set[str]:
+        return key_names((await connection.execute(keys)).mappings())
+
+    keys = selecting_keys(is_chosen)
+    await connection.execute(LOCKING_TAKEDOWNS)
+    locked_keys = await read_names(keys) | set(further_names)
+    await connection.execute(LOCKING_KEYS, {"of_names": list(locked_keys)})
+    # First without locking the rows, so that it doesn't wait for an image that has left the locked keys.
+    for reading in (keys, locking(keys)):
+        if not await read_names(reading) <= locked_keys:
+            return None
+    return locked_keys

@@ -30,6 +30,7 @@ from common.domain.images.deletion import DeletedImage
 from common.domain.images.image import Image, Upload
 from common.domain.jobs.job import Job
 from common.domain.jobs.turn_cost import turn_costs
+from common.errors import OnHold
 
 _I = IMAGES.c
 _R = RENDITIONS.c
@@ -150,11 +151,13 @@ def new_rendition_rows(
 async def mark_rows_deleted(
     db: Database, connection: AsyncConnection, is_chosen: ColumnElement[bool], due_in: timedelta
 ) -> DeletedImage | None:
-    """Deletes the image that the condition finds, and records its deletions."""
+    """Deletes the image that the condition finds, and records its deletions. Raises OnHold."""
     rows = (await connection.execute(locking(select(IMAGES).where(is_chosen, ~_I.deleted)))).mappings().all()
     if not rows:
         return None
-    [deleted] = await delete_locked(db, connection, rows, due_in)
+    deleted = next(iter(await delete_locked(db, connection, rows, due_in)), None)
+    if deleted is None:
+        raise OnHold
     image = deleted.image
     await write_invalidation(db, connection, image.owner, image.id, [image.key])
     return deleted
@@ -163,7 +166,7 @@ async def mark_rows_deleted(
 async def mark_many_deleted(
     db: Database, connection: AsyncConnection, image_ids: Sequence[UUID], due_in: timedelta
 ) -> list[DeletedImage]:
-    """Does what `mark_rows_deleted` does for images that this transaction has locked.
+    """Does what `mark_rows_deleted` does for images that this transaction has locked, but skips those that are held.
 
     It takes as many statements as one image does. The invalidations name no paths, so the images must not be a
     source's.
@@ -185,7 +188,13 @@ async def discard(db: Database, connection: AsyncConnection, image_id: UUID) -> 
 async def delete_locked(
     db: Database, connection: AsyncConnection, image_rows: Sequence[Row], due_in: timedelta
 ) -> list[DeletedImage]:
-    """Replaces the renditions of locked images by deletions, and marks the images as deleted."""
+    """Replaces the renditions of locked images by deletions, and marks the images as deleted.
+
+    Every deletion of an image ends here. It skips those that are held, so the rows must have been read under the lock.
+    """
+    image_rows = [row for row in image_rows if not row["hold"]]
+    if not image_rows:
+        return []
     rendition_rows: dict[UUID, list[Row]] = {row["id"]: [] for row in image_rows}
     image_ids = list(rendition_rows)
     removing = delete(RENDITIONS).where(locked_renditions(db, _R.image_id.in_(image_ids))).returning(RENDITIONS)

@@ -192,10 +192,12 @@ class ImageStore(SlottedStore):
 
         Earlier versions get the image's window, and so do the replacements that have inherited it.
 
+        A hold covers the image's earlier versions, also those that it gets later: see changing/holds.py.
+
         A new focus queues the jobs of `follow_focus` in the same transaction.
 
         Returns None if there is no such image of this owner (None: of any). Raises KeyTaken, FileHidden,
-        TooManyRenditions, QuotaExceeded, and what `Change.applied_to` does.
+        TooManyRenditions, QuotaExceeded, OnHold, AccountErasing, and what `Change.applied_to` does.
         """
         return await self._changer.change(image_id, owner, change)
 
@@ -210,7 +212,7 @@ class ImageStore(SlottedStore):
         Deletions take the place of its jobs. They are due after `due_in`, and stay until `remove`.
 
         Returns None if there is no such image, or if it has another owner (None: any owner will do). Of concurrent
-        calls, one succeeds.
+        calls, one succeeds. Raises OnHold, and then changes nothing.
         """
         return await self._changer.mark_deleted(image_id, owner, due_in, spared)
 

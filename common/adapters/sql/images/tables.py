@@ -16,6 +16,10 @@ from common.domain.images.stored_privacy import NEVER
 
 # The condition of the index `images_trashed`. SQLite uses that index only for queries with the same condition.
 IN_TRASH = text("trashed_at IS NOT NULL AND NOT deleted")
+# Likewise for `images_to_purge`.
+TO_PURGE = text("trashed_at IS NOT NULL AND NOT deleted AND NOT hold")
+# Likewise for `images_held` and `images_owner_held`. A held image is never `deleted`.
+IS_HELD = text("hold")
 # How long an idempotency key is valid.
 KEY_LIFE = timedelta(hours=24)
 
@@ -34,6 +38,8 @@ class ImageRow(SQLModel, table=True):
     created_at: datetime = Field(sa_type=UtcDateTime)
     updated_at: datetime = Field(sa_type=UtcDateTime)
     deleted: bool
+    # A row in `holds` covers it. A trigger then refuses to mark it as deleted.
+    hold: bool
 
     # The file, and the request that brought it. `frames` is null if they weren't counted.
     # An upload that `is_original_only` asked for no rendition.
@@ -219,6 +225,15 @@ class DeletionRow(SQLModel, table=True):
     original_of: UUID | None
 
 
+class HoldRow(SQLModel, table=True):
+    """The hold of one image covers another, or that image itself: see changing/holds.py."""
+
+    __tablename__ = "holds"
+
+    image_id: UUID = Field(primary_key=True)
+    covered_id: UUID = Field(primary_key=True)
+
+
 class RetiredResultRow(SQLModel, table=True):
     """An object that a remake has replaced or a command has freed, until it is deleted."""
 
@@ -358,6 +373,7 @@ class TrashedFileRow(SQLModel, table=True):
 IMAGES: Table = SQLModel.metadata.tables["images"]
 RENDITIONS: Table = SQLModel.metadata.tables["renditions"]
 DELETIONS: Table = SQLModel.metadata.tables["deletions"]
+HOLDS: Table = SQLModel.metadata.tables["holds"]
 KEYS: Table = SQLModel.metadata.tables["idempotency_keys"]
 HIDDEN_FILES: Table = SQLModel.metadata.tables["hidden_files"]
 TRASHED_FILES: Table = SQLModel.metadata.tables["trashed_files"]

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, delete, or_, select, text, tuple_, type_coerce
+from sqlalchemy import ColumnElement, delete, func, or_, select, text, tuple_, type_coerce
 
 from common.adapters.sql.accounts.tables import ERASURES
 from common.adapters.sql.columns import UtcDateTime
@@ -18,9 +18,10 @@ from common.adapters.sql.events.webhooks import select_due_webhooks
 from common.adapters.sql.images.changing.deletions import earliest_deletion
 from common.adapters.sql.images.conversions import to_joined_job, to_original
 from common.adapters.sql.images.embedded import earliest_reading
-from common.adapters.sql.images.joins import select_jobs
+from common.adapters.sql.images.joins import of_image, select_jobs
+from common.adapters.sql.images.listing.trash_and_versions import unindexed_value
 from common.adapters.sql.images.rows import mark_rows_deleted
-from common.adapters.sql.images.tables import DELETIONS, IMAGES, IN_TRASH, KEY_LIFE, KEYS, RENDITIONS
+from common.adapters.sql.images.tables import DELETIONS, IMAGES, IS_HELD, KEY_LIFE, KEYS, RENDITIONS, TO_PURGE
 from common.adapters.sql.jobs.dispatch import earliest_due
 from common.adapters.sql.jobs.scheduler import lowest_turn
 from common.adapters.sql.jobs.tables import CHORES, RETENTION_CLOCK
@@ -53,13 +54,16 @@ class Upkeep(SlottedStore):
         self._db = database
 
     @searches
-    async def scan(self, after: UUID | None, limit: int) -> Sequence[Entry]:
+    async def scan(self, after: UUID | None, limit: int, *, with_held: bool = True) -> Sequence[Entry]:
         """Returns up to `limit` entries of images and jobs in the order of their ids, the oldest first."""
         renditions = select(RENDITIONS).order_by(_R.id).limit(limit)
         originals = select(IMAGES).where(~_C.deleted, _LACKS_FIRST_RENDITION).order_by(_C.id).limit(limit)
         if after is not None:
             renditions = renditions.where(_R.id > after)
             originals = originals.where(_C.id > after)
+        if not with_held:
+            renditions = renditions.where(~of_image(_C.hold))
+            originals = originals.where(~_C.hold)
 
         jobs = await self._db.scan(select_jobs(renditions.subquery("page"), is_postgres=self._db.is_postgres))
         entries = [Entry.of(to_joined_job(row)) for row in jobs.mappings()]
@@ -109,15 +113,25 @@ class Upkeep(SlottedStore):
 
     @searches
     async def trashed_before(self, before: datetime, limit: int) -> Sequence[UUID]:
-        """Returns up to `limit` images that have been in the trash since before that time, the earliest first."""
-        oldest = select(_C.id).where(IN_TRASH, _C.trashed_at < before).order_by(_C.trashed_at).limit(limit)
+        """Returns up to `limit` images that have been in the trash since before that time, the earliest first.
+
+        It leaves out those that are held.
+        """
+        oldest = select(_C.id).where(TO_PURGE, _C.trashed_at < before).order_by(_C.trashed_at).limit(limit)
         return (await self._db.execute(oldest)).scalars().all()
+
+    @searches
+    async def count_held(self, before: datetime, *, trashed: bool) -> int:
+        """Counts the held images that were uploaded before that time, or with `trashed`, put into the trash."""
+        # No index has this expression, so the database reads that of the held images.
+        since = unindexed_value(_C.trashed_at if trashed else _C.created_at)
+        return (await self._db.scan(select(func.count()).where(IS_HELD, since < before))).scalar_one()
 
     @changes
     async def purge(self, image_id: UUID, before: datetime) -> DeletedImage | None:
         """Marks the image for deletion, due now, if it was trashed before `before`.
 
-        Returns None if it has been restored, so a concurrent restore wins.
+        Returns None if it has been restored, so a concurrent restore wins. Raises OnHold.
         """
         async with self._db.transaction() as connection:
             return await mark_rows_deleted(

@@ -9,16 +9,24 @@ false, and the transaction starts again.
 """
 
 from collections.abc import Container, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import NamedTuple
 from uuid import UUID
 
+from sqlalchemy import select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps, follow
 from common.adapters.sql.images.changing.change_steps import ChangeSteps, LockedImage
+from common.adapters.sql.images.changing.holds import (
+    HoldChange,
+    cover_versions,
+    end_hold,
+    is_image_or_covered,
+    set_hold,
+)
 from common.adapters.sql.images.hiding.hidden_files import find_hidden_file
 from common.adapters.sql.images.keys.earlier_versions import move_versions, restore_versions, trash_versions
 from common.adapters.sql.images.keys.image_keys import (
@@ -29,6 +37,7 @@ from common.adapters.sql.images.keys.image_keys import (
     withdraw_losers,
 )
 from common.adapters.sql.images.keys.version_closing import share_closing
+from common.adapters.sql.images.locks import lock_with_keys
 from common.adapters.sql.images.pictures.focus_followers import queue_followers
 from common.adapters.sql.images.rows import is_image, mark_rows_deleted, read_images
 from common.adapters.sql.images.tables import IMAGES, IS_COPY
@@ -54,6 +63,7 @@ class ChangedImage:
     `before`: the image as the change found it.
     `replaced_id`: the upload that `Change.overwrites` has made an earlier version, if any.
     `queued`: the jobs that move its crops to a new focus. They need a message.
+    `has_changed_hold`: the image's own hold has begun or ended.
     """
 
     image: Image
@@ -61,6 +71,7 @@ class ChangedImage:
     before: Image
     replaced_id: UUID | None = None
     queued: Sequence[Job] = ()
+    has_changed_hold: bool = False
 
 
 class _Arrival(NamedTuple):
@@ -78,6 +89,8 @@ class ImageChanger:
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
         """Applies the change. Returns None if the owner has no such image."""
+        if change.hold is not None:
+            return await self._change_with_hold(image_id, owner, change)
         changed = await self._db.run(lambda: self._try_change_alone(image_id, owner, change))
         return changed or await self._change_with_others(image_id, owner, change)
 
@@ -138,6 +151,31 @@ class ImageChanger:
                     continue
                 return await self.apply(connection, locked, change)
 
+    async def _change_with_hold(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
+        while True:
+            async with self._db.transaction() as connection:
+                locked_keys = await self._lock_covered(connection, image_id, change.key)
+                if locked_keys is None:
+                    continue
+                locked = await follow(connection, self._steps.lock_image(image_id, owner, locked_keys))
+                if locked is None:
+                    return None
+                if not locked.holds_keys:
+                    continue
+                changed = await self.apply(connection, locked, change)
+                change_hold = set_hold if change.hold else end_hold
+                return _with_hold(changed, await change_hold(self._db, connection, changed.image))
+
+    async def _lock_covered(self, connection: AsyncConnection, image_id: UUID, new_key: str | None) -> set[str] | None:
+        """Does what `lock_with_keys` does for an image, its new key, and all that its hold covers."""
+        if not self._db.is_postgres:
+            return set()
+        further_names = []
+        if new_key:
+            owner = await connection.scalar(select(_C.owner).where(_C.id == image_id))
+            further_names.append(f"{owner} {new_key}")
+        return await lock_with_keys(connection, is_image_or_covered(image_id), further_names)
+
     async def apply(self, connection: AsyncConnection, locked: LockedImage, change: Change) -> ChangedImage:
         """Makes any change in the caller's transaction."""
         db = self._db
@@ -154,6 +192,8 @@ class ImageChanger:
             affected += await withdraw_losers(db, connection, image, image.key)
         affected += await _take_versions_along(db, connection, image, changed)
         stored = await follow(connection, self._steps.store(image, changed))
+        if change.may_change_key:
+            affected += await cover_versions(db, connection, stored)
 
         queued = []
         if must_follow(image, stored):  # the focus has moved, and some renditions are cropped around it
@@ -163,6 +203,12 @@ class ImageChanger:
         # A withdrawn upload changes twice: it becomes an earlier version, and then moves with the image.
         latest = {each.id: each for each in affected}
         return ChangedImage(stored, list(latest.values()), before=image, replaced_id=replaced_id, queued=queued)
+
+
+def _with_hold(changed: ChangedImage, hold: HoldChange) -> ChangedImage:
+    latest = {each.id: each for each in [changed.image, *changed.affected, *hold.images]}
+    image = latest.pop(changed.image.id)
+    return replace(changed, image=image, affected=list(latest.values()), has_changed_hold=hold.has_changed)
 
 
 async def _take_new_key(

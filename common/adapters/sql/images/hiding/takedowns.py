@@ -25,7 +25,7 @@ from common.adapters.sql.images.conversions import to_upload
 from common.adapters.sql.images.hiding.key_followers import lock_followers
 from common.adapters.sql.images.keys.closed_files import remember_closed
 from common.adapters.sql.images.listing.trash_and_versions import HAS_FORMER_KEY, is_owned_by
-from common.adapters.sql.images.locks import LOCKING_KEYS, LOCKING_TAKEDOWNS, key_names, locking, selecting_keys
+from common.adapters.sql.images.locks import lock_with_keys
 from common.adapters.sql.images.rows import delete_locked, in_batches, read_images, telling_jobs
 from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IS_COPY, RENDITIONS
 from common.adapters.sql.jobs.states import OF_IMAGE
@@ -92,19 +92,11 @@ class Takedowns:
     async def _lock(self, connection: AsyncConnection, image_ids: Sequence[UUID]) -> list[Image]:
         """Locks the images with their keys, and returns those that are still outside the trash.
 
-        Returns an empty list if an image has got another key meanwhile. Keys must be locked before images, so the
-        caller has to begin a new transaction then.
+        Returns an empty list if the caller has to begin a new transaction.
         """
-        if self._db.is_postgres:  # SQLite has one writer at a time
-            keys = selecting_keys(_C.id.in_(image_ids))
-            await connection.execute(LOCKING_TAKEDOWNS)
-            locked_keys = await _read_key_names(connection, keys)
-            await connection.execute(LOCKING_KEYS, {"of_names": list(locked_keys)})
-            # First without locking the rows, so that it doesn't wait for an image that has left the locked keys.
-            for reading in (keys, locking(keys)):
-                present_keys = await _read_key_names(connection, reading)
-                if not present_keys.issubset(locked_keys):
-                    return []
+        # SQLite has one writer at a time.
+        if self._db.is_postgres and await lock_with_keys(connection, _C.id.in_(image_ids)) is None:
+            return []
         return [image for image in await read_images(connection, image_ids) if not image.is_trashed]
 
     async def _end(self, connection: AsyncConnection, hidden_file: HiddenFile, images: Sequence[Image]) -> list[Image]:
@@ -156,10 +148,6 @@ class Takedowns:
         of_takedown = {"row_id": hidden_file.image_id}
         rows = [invalidation_row(image.owner, image.id, [image.own_key]) | of_takedown for image in ended]
         await connection.execute(inserting_invalidation(self._db), rows)
-
-
-async def _read_key_names(connection: AsyncConnection, keys: Select[Any]) -> set[str]:
-    return key_names((await connection.execute(keys)).mappings())
 
 
 def _trashed_row(image: Image, now: datetime, holder_id: UUID | None) -> dict[str, Any]:

@@ -22,6 +22,7 @@ from common.adapters.sql.columns import first_as, first_or_none
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.events.log import write_invalidation
+from common.adapters.sql.images.changing.holds import cover_versions
 from common.adapters.sql.images.conversions import (
     label_columns,
     placeholder_columns,
@@ -395,8 +396,12 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
     key = image.key_state.key
     holder = await lock_holder(db, connection, image.owner, key)
     if await _contest_key(db, connection, image, holder):
-        return await _pass_key(db, connection, key, image, holder)
-    return [await leave_without_key(db, connection, image, heir=holder)]
+        changed = await _pass_key(db, connection, key, image, holder)
+        holder = changed[-1]
+    else:
+        changed = [await leave_without_key(db, connection, image, heir=holder)]
+    covered = await cover_versions(db, connection, holder) if holder else []
+    return list({each.id: each for each in [*changed, *covered]}.values())
 
 
 async def _contest_key(db: Database, connection: AsyncConnection, image: Image, holder: Image | None) -> bool:
