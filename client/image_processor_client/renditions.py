@@ -45,7 +45,8 @@ class Renditions:
     async def pages(self, image_id: str, name: str = "default") -> list[Page]:
         """Returns the renditions that `page:all` has made under a name, in the order of their pages.
 
-        It doesn't wait, so a page may be unfinished or have failed. The list is empty if the name has no pages.
+        It doesn't wait, so a page may be unfinished or have failed. The list is empty for a single picture's name.
+        Raises ValueError if the image has no such name.
         """
         image: Image = await self._service.request_json("GET", image_path(image_id), headers=ACCEPT_JSON)
         pages = {
@@ -53,6 +54,8 @@ class Renditions:
             for page_name, rendition in image["renditions"].items()
             if rendition["page"] and page_name == f"{name}-{rendition['page']}"
         }
+        if not pages and name not in image["renditions"]:
+            raise ValueError(f"The image has no rendition {name}. It has: {', '.join(_names_of(image)) or 'none'}.")
         return [pages[number] for number in sorted(pages)]
 
     async def add_rendition(
@@ -114,3 +117,9 @@ def _remake_status_of(rendition: Rendition) -> str:
     if rendition["status"] == "completed" and rendition["remake_error"]:
         return "failed"
     return rendition["status"]
+
+
+def _names_of(image: Image) -> list[str]:
+    """Returns the names of an image's renditions, with one name for all of its pages."""
+    renditions = image["renditions"].items()
+    return list({name.removesuffix(f"-{each['page']}") if each["page"] else name: None for name, each in renditions})

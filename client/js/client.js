@@ -178,10 +178,13 @@ export class Client {
 
   async pages(image, name = "default") {
     const { renditions } = await this.get(image)
-    return Object.entries(renditions)
-      .map(([pageName, rendition]) => ({ ...rendition, name: pageName }))
-      .filter((each) => each.page && each.name === `${name}-${each.page}`)
-      .sort((a, b) => a.page - b.page)
+    const all = Object.entries(renditions).map(([pageName, rendition]) => ({ ...rendition, name: pageName }))
+    const pages = all.filter((each) => each.page && each.name === `${name}-${each.page}`)
+    if (!pages.length && !Object.hasOwn(renditions, name)) {
+      const known = new Set(all.map((each) => (each.page ? each.name.replace(new RegExp(`-${each.page}$`), "") : each.name)))
+      throw new RangeError(`The image has no rendition ${name}. It has: ${[...known].join(", ") || "none"}.`)
+    }
+    return pages.sort((a, b) => a.page - b.page)
   }
 
   async addRendition(image, name, processing, { waitSeconds, ...others } = {}) {

@@ -355,7 +355,7 @@ export class Client {
    */
   deleteImages(wanted: ({ tag: string; keyPrefix?: string } | { tag?: string; keyPrefix: string }) & { forever?: boolean; dryRun?: boolean }): Promise<number>
   download(image: Id, options?: { rendition?: string; original?: boolean; signal?: AbortSignal }): Promise<Blob>
-  /** The renditions that `page:all` has made under a name (`default`), in the order of their pages. It doesn't wait for them. */
+  /** The renditions that `page:all` has made under a name (`default`), in the order of their pages. It doesn't wait for them. An unknown name is a RangeError. */
   pages(image: Id, name?: string): Promise<Page[]>
   /** Returns the rendition when it is final, or as it is after `waitSeconds` (0, at most 30). */
   addRendition(image: Id, name: string, processing: string, options?: { waitSeconds?: number }): Promise<Rendition>

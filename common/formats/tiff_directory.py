@@ -14,6 +14,8 @@ from common.formats.header import FileBytes
 # The kinds of numbers: bytes, short and long ones, and offsets of directories.
 _LAYOUTS = {1: "B", 3: "H", 4: "I", 13: "I"}
 _RATIONAL = 5
+# The size of a value of each kind.
+_VALUE_BYTES = {1: 1, 2: 1, 3: 2, 4: 4, 5: 8, 6: 1, 7: 1, 8: 2, 9: 4, 10: 8, 11: 4, 12: 8, 13: 4}
 # Values of up to four bytes are in the entry itself.
 _INLINE_BYTES = 4
 _ENTRY_BYTES = 12
@@ -87,6 +89,13 @@ class Directory:
         value_bytes = struct.calcsize(_LAYOUTS.get(kind, "B"))
         at = self._values_at(tag, value_bytes)
         return self._data.content[at : at + min(count * value_bytes, max_count)]
+
+    def stored_field(self, tag: int) -> tuple[int, int, bytes]:
+        """Returns the kind of a field's values, their number, and their bytes."""
+        kind, count, _ = self._field(tag)
+        if kind not in _VALUE_BYTES:
+            raise self._data.damaged(f"its field {tag} is of an unknown kind")
+        return kind, count, self._data.take(self._values_at(tag, _VALUE_BYTES[kind]), count * _VALUE_BYTES[kind])
 
     def others(self) -> Iterator[Directory]:
         """Yields the first few directories below this one, and those of the next few pages."""

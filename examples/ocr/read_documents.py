@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 from image_processor_client import Client, Refused
+from image_processor_client.resources import Page
 
 RENDITION = "ocr"
 # If a page has failed, the other pages are still made.
@@ -42,7 +43,7 @@ def follow_events(service: Client, folder: Path) -> None:
 def read_document(service: Client, image_id: str, folder: Path) -> None:
     """Writes the text of each finished page that has none yet, so it is harmless to call this twice."""
     try:
-        for page in service.pages(image_id, RENDITION):
+        for page in pages_of(service, image_id):
             text_file = folder / image_id / f"{page['page']:04}.txt"
             if page["error"]:
                 print(f"{image_id}, page {page['page']}: {page['error']['detail']}", file=sys.stderr)
@@ -52,6 +53,15 @@ def read_document(service: Client, image_id: str, folder: Path) -> None:
     except Refused as error:
         if error.slug != "not-found":  # The image may have been deleted since its event.
             raise
+
+
+def pages_of(service: Client, image_id: str) -> list[Page]:
+    """Returns no pages for an image that was uploaded without the rendition."""
+    try:
+        return service.pages(image_id, RENDITION)
+    except ValueError as error:
+        print(f"{image_id}: {error}", file=sys.stderr)
+        return []
 
 
 def recognize(picture: bytes) -> bytes:

@@ -180,6 +180,6 @@ def _check_room_for_hidden_faces(edit: ImageEdit, allowed_count: int) -> None:
     staying = sum(Hidden.FACES in hidden_by(hiding_steps(each.processing)) for each in remade)
     if staying and edit.rendition_count + staying > allowed_count:
         raise TooManyRenditions(
-            f"The old pictures of {staying} pages hide faces, so they must stay, and the image has no room for them. "
+            "The old pictures of pages that hide faces must stay, and the image has no room for them. "
             "Delete the pages first, or upload the file again."
         )

@@ -16,6 +16,7 @@ from common.domain.visibility.hiding import hiding_steps
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy, add_named_rendition, publish_content
 from gateway.images.check_watermarks import check_marks
+from gateway.images.keep_page import on_own_page
 from gateway.images.rendition_naming import put_name
 
 
@@ -43,6 +44,7 @@ async def put_rendition(
     may lose a hiding step. `check` sees the locked image, and may refuse by raising.
     Also raises InvalidParameter, RemakePending and ResultNotReady.
     """
+    steps = await on_own_page(ports, upload, name, steps)
     is_hiding = bool(hiding_steps(steps.canonical))
     if is_hiding and steps.marks:
         await _check_marks_of_content(ports, upload, name, steps)

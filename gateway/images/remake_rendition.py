@@ -34,6 +34,7 @@ from gateway.images.add_rendition import (
 )
 from gateway.images.check_watermarks import check_marks, keep_marks
 from gateway.images.copy_files import is_stored, keep_original
+from gateway.images.keep_page import on_own_page
 from gateway.images.remake_reservation import reserve
 from gateway.images.rendition_naming import remake_content, remake_name
 
@@ -58,6 +59,8 @@ async def remake_rendition(
     keeps_steps = steps is None
     if steps is None:
         steps = await _own_steps(ports, upload.id, name)
+    else:
+        steps = await on_own_page(ports, upload, name, steps)
     requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
     if steps.marks:
         await check_with_marks(ports, upload, steps, policy)

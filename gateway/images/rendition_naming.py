@@ -16,7 +16,7 @@ from common.domain.images.image_edit import ImageEdit, cancel_remake_of, give_na
 from common.domain.images.page_names import count_pages, is_page
 from common.domain.images.remake import request_content
 from common.domain.images.rendition import Priority, Rendition
-from common.domain.visibility.bound_by_names import uncovered_by_names
+from common.domain.visibility.bound_by_names import uncovered_by_names, uncovered_on_page
 from common.errors import InvalidParameter
 
 
@@ -60,6 +60,7 @@ def put_name(naming: Naming, edit: ImageEdit, rendition: Rendition, *, force: bo
     naming.check(before)
     move_name(naming, edit, rendition)
     if not force:
+        _check_page_stays_covered(before, naming.name, edit.names[naming.name])
         _check_path_stays_covered(before, edit.image)
         check_uncovers_nothing(edit.image, naming.name, edit.names[naming.name])
     request_hiding_content(edit, naming.name, naming.priority)
@@ -82,6 +83,15 @@ def remake_content(edit: ImageEdit, name: str, priority: Priority) -> None:
     if named and edit.is_content(name) and not named.is_remaking(name):
         check_can_follow_now(edit.image, name, named.processing)
         request_content(edit, name, priority)
+
+
+def _check_page_stays_covered(before: Image, name: str, steps: str) -> None:
+    if lost := uncovered_on_page(before, name, steps):
+        raise InvalidParameter(
+            "processing",
+            f"{name} hides something with {lost.canonical}, and your steps would show it. "
+            'Keep that step and those before it, or send "remake": true to drop it',
+        )
 
 
 def _check_path_stays_covered(before: Image, after: Image) -> None:

@@ -78,6 +78,7 @@ test("a name's pages are listed by their numbers", async (t) => {
   const url = await serving(t, (_, response) => response.end(JSON.stringify({ renditions })))
   const listed = await new Client(url, () => "token").pages("1", "ocr")
   assert.deepEqual(listed, [1, 2, 10].map((page) => ({ name: `ocr-${page}`, page })))
+  await assert.rejects(new Client(url, () => "token").pages("1", "orc"), /no rendition orc\. It has: ocr, ocr-null, ocr-4, thumb\./)
 })
 
 test("a remake returns the new picture", async () => {

@@ -137,8 +137,9 @@ async def _select_images(client: AsyncClient, catalog: Catalog, selection: Selec
     async for image in with_all_pages(client, images):
         if image.get("is_copy"):  # A source's copy of a file can be fetched from the source's origin again.
             continue
-        await _select(client, catalog, selection, _line_of(image, selection.rendition))
-        if selection.rendition and _is_uncovered(image, selection.rendition):
+        line = _line_of(image, selection.rendition)
+        await _select(client, catalog, selection, line)
+        if line.exported_name and _is_uncovered(image, line.exported_name):
             name = printable(image["key"] or image["id"])
             typer.echo(f"Warning: {name}: its rendition {selection.rendition} shows what another one hides.", err=True)
         tally.total += 1
@@ -197,8 +198,8 @@ def _line_of(image: Image, rendition: str | None) -> Line:
     fields["first_rendition"] = first
     fields["first_processing"] = hiding_steps.get(first, image["processing"]) if first else ""
     line = Line.model_validate(fields)
-    if rendition:
-        result = image["renditions"][rendition]["result"] if rendition in steps else None
+    if exported := line.exported_name:
+        result = image["renditions"][exported]["result"] if exported in steps else None
         line.sha256 = result["sha256"] if result else ""
         line.content_type = result["content_type"] if result else ""
     return line

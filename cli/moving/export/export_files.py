@@ -172,7 +172,7 @@ class ExportRun:
 
     async def _plan(self, line: Line) -> str | None:
         """Chooses the line's path. Returns "there already" if the file is there, or None after queuing its download."""
-        if line.rendition and (pages := pages_of(line.rendition, line.renditions)):
+        if line.rendition and len(pages := pages_of(line.rendition, line.renditions)) > 1:
             raise BadFile(
                 f"Its rendition {line.rendition} has {len(pages)} pages, and an export has one file for each image. "
                 f"Export the original, which has all pages, or one page, such as {pages[0]}."
@@ -255,7 +255,7 @@ class ExportRun:
         """Downloads the line's file, checks its checksum, stores it, and returns its status for the tally."""
         file = self._scratch_file()
         try:
-            await self.client.save(line.id, file, line.rendition, original=not line.rendition)
+            await self.client.save(line.id, file, line.exported_name, original=not line.rendition)
             if await asyncio.to_thread(sha256_of, file) != line.sha256:
                 raise BadFile(
                     "It doesn't match its checksum. If that happens again, run `image-processor verify --read-data`."

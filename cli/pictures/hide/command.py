@@ -25,7 +25,7 @@ from cli.api.session import check_steps, exit_if_incomplete, logged_in
 from cli.api.whole_images import with_all_pages
 from cli.messages import RequestFailed, WrongUsage, printable
 from cli.pictures.hide.check_links import find_old_pictures
-from cli.pictures.hide.edits import Edit, losses
+from cli.pictures.hide.edits import Edit, check_keeps_pages, losses
 from cli.pictures.hide.file_edit import FileEdit
 from cli.pictures.hide.marks import suffix_of
 from cli.pictures.hide.redacted import RedactedPicture
@@ -126,6 +126,7 @@ async def hide(
     original = await client.get(image_id)
     replacement = Replacement(client, original, edit)
     await replacement.check_allowed()
+    check_keeps_pages(original, edit)
 
     previous_upload = await replacement.find_upload()
     if previous_upload:
@@ -162,7 +163,7 @@ async def _download_redacted(client: AsyncClient, original: Image, uploaded: Ima
     size = uploaded["width"], uploaded["height"]
     is_reduced = isinstance(edit, StepEdit) and size != (original["width"], original["height"])
     content = await client.download(uploaded["id"], original=True)
-    return RedactedPicture(content, suffix_of(uploaded["filename"]), size if is_reduced else None)
+    return RedactedPicture(content, suffix_of(uploaded["filename"]), size if is_reduced else None, edit.pages)
 
 
 async def _check_links(

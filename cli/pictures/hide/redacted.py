@@ -15,6 +15,7 @@ class RedactedPicture:
     content: bytes
     suffix: str
     reduced_size: Size | None = None
+    pages: int = 1
 
 
 def kept_renditions(image: Image, redacted: RedactedPicture) -> dict[str, str]:
@@ -28,7 +29,7 @@ def kept_renditions(image: Image, redacted: RedactedPicture) -> dict[str, str]:
     possible = [name for name in names if not _why_steps_are_lost(image, renditions[name], redacted)]
     # With `page:all`, the copy gets as many pages as it has.
     steps_by_name = collapse_pages({name: _steps_of(image, name) for name in possible}, image["pages"])
-    return {name: steps for name, steps in steps_by_name.items() if not _needs_document(steps)}
+    return {name: steps for name, steps in steps_by_name.items() if not _needs_original(steps, redacted)}
 
 
 def _steps_of(image: Image, name: str) -> str:
@@ -50,9 +51,9 @@ def lost_renditions(image: Image, redacted: RedactedPicture) -> dict[str, str]:
     return lost
 
 
-def _needs_document(steps: str) -> bool:
-    is_later_page = (page_in(steps) or 1) > 1
-    return is_later_page or any(step.startswith(("second:", "format:svg")) for step in steps.split("|"))
+def _needs_original(steps: str, redacted: RedactedPicture) -> bool:
+    lacks_page = (page_in(steps) or 1) > redacted.pages
+    return lacks_page or any(step.startswith(("second:", "format:svg")) for step in steps.split("|"))
 
 
 def _why_steps_are_lost(image: Image, rendition: Rendition, redacted: RedactedPicture) -> str | None:

@@ -35,6 +35,8 @@ SIZE_DIVISORS = (2, 4, 8)
 class StepEdit:
     """An edit that the service applies. Raises WrongUsage for a text without a redact, or with a forbidden step."""
 
+    pages = 1
+
     def __init__(self, text: str) -> None:
         try:
             steps = ["".join(step.lower().split()) for step in split(text)]

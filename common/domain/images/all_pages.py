@@ -81,6 +81,7 @@ def check_page_count(count: int, max_pages: int) -> None:
     """Raises TooManyRenditions if an image can't have so many pages, over all of its names."""
     if count > max_pages:
         raise TooManyRenditions(
-            f"An image may have {max_pages} pages in all of its renditions (MAX_PAGES), and this would make {count}. "
+            f"The pages in all of an image's renditions are limited to {max_pages} (MAX_PAGES), "
+            f"and this would make {count}. "
             "Split the document, or ask for fewer renditions of each page."
         )

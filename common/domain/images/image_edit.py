@@ -23,7 +23,7 @@ from common.domain.images.rendition import AskedBy, Rendition, Result
 from common.domain.jobs.job import Check, Job, JobState, new_job
 from common.domain.visibility.bound_by_names import uncovered_by_names
 from common.domain.visibility.hiding import EVERYTHING, Binding, path_bindings_of
-from common.domain.visibility.uncovering import dropped_step
+from common.domain.visibility.uncovering import dropped_step, first_dropped_step
 from common.errors import (
     InvalidParameter,
     NoSuchRendition,
@@ -158,7 +158,7 @@ class ImageEdit:
         if not set(after).issubset(before):
             return True
         kept = [binding.processing for binding in after]
-        return any(dropped_step(binding, kept, (self.upload.width, self.upload.height)) for binding in before)
+        return first_dropped_step(before, kept, (self.upload.width, self.upload.height)) is not None
 
     @property
     def result_keys(self) -> set[str]:

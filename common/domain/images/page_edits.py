@@ -31,6 +31,7 @@ def edit_each_page(edit: ImageEdit, pages: Collection[str], decide: Callable[[Im
         names_before = part.names
         decide(part, page)
         edit.absorb(part)
+        index.follow_first_name(part)
         _apply_changes(names, names_before, part.names)
         _apply_changes(followers, part.upload_before.followers, part.upload.followers)
 
@@ -47,7 +48,7 @@ class _PartIndex:
         for name, processing in edit.names.items():
             names_by_processing[processing].append(name)
 
-        first_name = edit.first_name
+        self._first_name = first_name = edit.first_name
         self._names_by_job: dict[UUID, list[str]] = {}
         self._first_jobs: list[UUID] = []
         self._jobs_by_page: dict[int | None, list[UUID]] = defaultdict(list)
@@ -60,6 +61,13 @@ class _PartIndex:
                 self._jobs_by_remade_name[rendition.remake.name].append(job.id)
             if rendition.is_first or first_name in self._names_by_job[job.id]:
                 self._first_jobs.append(job.id)
+
+    def follow_first_name(self, part: ImageEdit) -> None:
+        """Gives later parts the rendition to which the first name has moved, or their page would seem the first."""
+        name = self._first_name
+        if name and (rendition := part.named(name)) and rendition.id not in self._first_jobs:
+            self._first_jobs.append(rendition.id)
+            self._names_by_job.setdefault(rendition.id, [name])
 
     def part_of(self, page: str) -> tuple[list[UUID], list[str]]:
         """Returns the ids of the part's jobs, and its names in the image's order."""

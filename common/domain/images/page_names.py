@@ -46,6 +46,19 @@ def pages_of(name: str, names: Mapping[str, str]) -> list[str]:
     return sorted(pages, key=number_of)
 
 
+def pages_beside_first(names: Mapping[str, str]) -> dict[str, str]:
+    """Returns the other pages of the name of which the first name is a page, if it is one, with their steps."""
+    first = next(iter(names), None)
+    if first is None or not is_page(first, names[first]):
+        return {}
+    stem = first.rpartition("-")[0]
+    return {
+        name: steps
+        for name, steps in names.items()
+        if name != first and name.rpartition("-")[0] == stem and is_page(name, steps)
+    }
+
+
 def number_of(page: str) -> int:
     """Returns the number at the end of a page's name."""
     return int(page.rpartition("-")[2])

@@ -1,9 +1,12 @@
-"""An image without a first rendition is bound by the areas and faces of all its names. See hiding.py."""
+"""Guards the areas and faces that an image's names hide. `binding_names` in hiding.py says which bind its path."""
+
+from collections.abc import Mapping
 
 from common.domain.images.image import Image
+from common.domain.images.page_names import is_page
 from common.domain.steps import Step
-from common.domain.visibility.hiding import PARTS, Binding, path_bindings_of
-from common.domain.visibility.uncovering import dropped_step, size_at_path
+from common.domain.visibility.hiding import PARTS, Binding, binding_names, first_processings_of, path_bindings_of
+from common.domain.visibility.uncovering import dropped_step, first_dropped_step, size_at_path
 
 
 def uncovered_by_names(before: Image, after: Image) -> Step | None:
@@ -11,22 +14,33 @@ def uncovered_by_names(before: Image, after: Image) -> Step | None:
 
     A waiting remake may succeed or fail, so the step has to stay in both cases.
     """
-    if before.first:
-        return None
     for steps_of in (_present_steps, _awaited_steps):
-        kept = steps_of(after)
-        for processing in steps_of(before):
-            if step := dropped_step(Binding(processing, PARTS), kept, size_at_path(before)):
-                return step
+        bindings = [Binding(steps, PARTS) for steps in steps_of(before, _binding_names(before))]
+        kept = steps_of(after, _binding_names(after)) + list(first_processings_of(after))
+        if step := first_dropped_step(bindings, kept, size_at_path(before)):
+            return step
     return None
 
 
-def _present_steps(image: Image) -> list[str]:
-    return list(image.names.values())
+def uncovered_on_page(image: Image, name: str, steps: str) -> Step | None:
+    """Returns a step by which a page hides an area or faces, or is about to, if its new steps would show that."""
+    old = image.named().get(name)
+    if old is None or not is_page(name, old.processing):
+        return None
+    bindings = [Binding(processing, PARTS) for processing in (old.processing, old.next_steps(name))]
+    return first_dropped_step(bindings, [steps], (image.width, image.height))
 
 
-def _awaited_steps(image: Image) -> list[str]:
-    return [rendition.next_steps(name) for name, rendition in image.named().items()]
+def _binding_names(image: Image) -> Mapping[str, str]:
+    return binding_names(image.names, has_content=image.first is not None)
+
+
+def _present_steps(_: Image, names: Mapping[str, str]) -> list[str]:
+    return list(names.values())
+
+
+def _awaited_steps(image: Image, names: Mapping[str, str]) -> list[str]:
+    return [rendition.next_steps(name) for name, rendition in image.named().items() if name in names]
 
 
 def borrowed_placeholder(image: Image) -> tuple[str, str] | None:

@@ -10,7 +10,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from common.domain.images.image import Image
-from common.domain.images.page_names import for_all_pages, page_in
+from common.domain.images.page_names import for_all_pages, page_in, pages_beside_first
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import parse
 from common.domain.steps import Hidden, Step
@@ -79,24 +79,36 @@ def first_processings_of(image: Image) -> tuple[str, ...]:
     return first_processings(processings_of(image.first) if image.first else (), image.names)
 
 
-def path_bindings(content: Sequence[str], names: Mapping[str, str], awaited: Iterable[str]) -> tuple[Binding, ...]:
-    """Returns what every picture at an image's path must hide.
+def binding_names(names: Mapping[str, str], *, has_content: bool) -> Mapping[str, str]:
+    """Returns the names whose areas and faces bind an image's path, besides its first rendition.
 
-    That is all that its first rendition hides. An image without one is bound by the areas and faces of all its names.
+    Those are the pages that share a name with the first rendition. In an image without one, they are all names.
+    """
+    return pages_beside_first(names) if has_content else names
+
+
+def path_bindings(
+    content: Sequence[str], names: Mapping[str, str], awaited: Iterable[tuple[str, str]]
+) -> tuple[Binding, ...]:
+    """Returns what every picture at an image's path must hide, on every page.
+
+    That is all that its first rendition hides, and the areas and faces of its `binding_names`.
 
     Args:
         content: As for `first_processings`.
-        awaited: The steps that remakes are about to give the names. They count only if there is no `content`.
+        awaited: Each name that waits for a remake, with the steps that it is about to get.
     """
-    if content:
-        return _bindings(dict.fromkeys(first_processings(content, names), EVERYTHING))
-    return _bindings(dict.fromkeys([*names.values(), *awaited], PARTS))
+    binding = binding_names(names, has_content=bool(content))
+    awaited_steps = [steps for name, steps in awaited if not content or name in binding]
+    counted = dict.fromkeys([*binding.values(), *awaited_steps], PARTS)
+    first = dict.fromkeys(first_processings(content, names), EVERYTHING)
+    return _bindings(first | counted | first)  # the first rendition comes first, and all that it hides counts
 
 
 def path_bindings_of(image: Image) -> tuple[Binding, ...]:
     """Does what `path_bindings` does, for an image."""
     content = processings_of(image.first) if image.first else []
-    awaited = [processing for rendition in image.named().values() for processing in processings_of(rendition)]
+    awaited = [(name, steps) for name, rendition in image.named().items() for steps in processings_of(rendition)]
     return path_bindings(content, image.names, awaited)
 
 
@@ -108,8 +120,9 @@ def _bindings(counted: Mapping[str, frozenset[Hidden]]) -> tuple[Binding, ...]:
     """
     bindings: dict[tuple[str, frozenset[Hidden]], Binding] = {}
     for text, kinds in counted.items():
-        if hidden := hidden_by(hiding_steps(text)) & kinds:
-            bindings.setdefault((alike_on_later_pages(text), hidden), Binding(text, hidden))
+        alike = alike_on_later_pages(text)
+        if hidden := hidden_by(hiding_steps(alike)) & kinds:
+            bindings.setdefault((alike, hidden), Binding(text, hidden))
     return tuple(bindings.values())
 
 

@@ -4,9 +4,11 @@ The service never uncovers a picture on its own. So it asks here before it choos
 it lets one image take the place of another.
 """
 
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 
 from common.domain.images.image import Image
+from common.domain.images.page_names import page_in
 from common.domain.images.rendition import Rendition
 from common.domain.processings.hidden_areas import hidden_areas
 from common.domain.processings.hidden_detail import coarseness
@@ -76,10 +78,8 @@ def uncovered_at_path(image: Image, stored: Image) -> Step | None:
     if (image.width, image.height) != size:
         steps = [step for processing in successors for step in hiding_steps(processing)]
         kinds -= hidden_by(step for step in steps if not isinstance(step, Watermark))
-    for processing, hides in path_bindings_of(stored):
-        if step := dropped_step(Binding(processing, hides & kinds), successors, size_at_path(stored)):
-            return step
-    return None
+    bindings = [Binding(processing, hides & kinds) for processing, hides in path_bindings_of(stored)]
+    return first_dropped_step(bindings, successors, size_at_path(stored))
 
 
 def size_at_path(image: Image) -> Size | None:
@@ -92,7 +92,7 @@ def hides_more_of_same_file(image: Image, former: Image) -> bool:
     if image.sha256 != former.sha256:
         return False
     shown = [binding.processing for binding in path_bindings_of(former)]
-    return any(dropped_step(binding, shown, (image.width, image.height)) for binding in path_bindings_of(image))
+    return first_dropped_step(path_bindings_of(image), shown, (image.width, image.height)) is not None
 
 
 def _successions(image: Image, stored: Image) -> Iterator[tuple[Rendition, frozenset[Hidden], Sequence[Rendition]]]:
@@ -112,6 +112,22 @@ def _successions(image: Image, stored: Image) -> Iterator[tuple[Rendition, froze
     if all(map(rendition_hides, stored.renditions)):
         for name in asked.keys() - stored.named().keys():
             yield stored.first, EVERYTHING, [asked[name]]
+
+
+def first_dropped_step(bindings: Iterable[Binding], processings: Sequence[str], size: Size | None) -> Step | None:
+    """Does what `dropped_step` does for many bindings.
+
+    A step is usually kept on its own page. Looking there first saves comparing each page with all others.
+    """
+    by_page = defaultdict(list)
+    for processing in processings:
+        by_page[page_in(processing)].append(processing)
+    for binding in bindings:
+        same_page = by_page[page_in(binding.processing)]
+        is_kept_on_page = bool(same_page) and dropped_step(binding, same_page, size) is None
+        if not is_kept_on_page and (step := dropped_step(binding, processings, size)):
+            return step
+    return None
 
 
 def dropped_step(binding: Binding, processings: Sequence[str], size: Size | None) -> Step | None:

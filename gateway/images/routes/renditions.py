@@ -20,6 +20,7 @@ from gateway.http.negotiation import prefers_json
 from gateway.images.check_page_areas import check_sent_areas
 from gateway.images.delete_image import delete_rendition
 from gateway.images.fetch_content import content_of, find_rendition, processing_failed, reread_by_name, reread_rendition
+from gateway.images.keep_page import on_own_page
 from gateway.images.put_rendition import put_rendition
 from gateway.images.remake_rendition import remake_rendition
 from gateway.images.routes.pages import has_pages, make_pages, read_pages
@@ -78,6 +79,7 @@ one that failed is tried again.
     priority = checked_priority(body.priority, caller, settings.high_priority_role)
     steps = resolved(body.processing, settings) if "processing" in body.model_fields_set else None
     if steps is not None and not names_preset(body.processing):
+        steps = await on_own_page(gateway.ports, image, name, steps)  # its areas are checked on that page
         await check_sent_areas(gateway.ports, gateway.limits, caller.payer, at_page(steps, 1), image)
     remakes_own_pages = steps is None and body.remake and await has_pages(gateway, caller, image_id, name)
     if remakes_own_pages or (steps and steps.all_pages):

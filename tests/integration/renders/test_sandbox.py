@@ -20,6 +20,7 @@ from dataclasses import asdict
 from pathlib import Path
 
 import pytest
+from PIL import Image
 
 from common.config.settings import load
 from common.domain.images.rendition import Rendered
@@ -194,6 +195,20 @@ async def test_pictures_are_rendered_without_libseccomp_and_the_pool_says_so(
         await pool.render(tmp_path / "source", tmp_path / "target", STEPS, "alice")
 
     assert not pool.is_sandboxed
+
+
+@pytest.mark.parametrize("steps", ["whiten|format:png", "dpi:100|format:png", "grayscale|dpi:100|whiten|format:tiff"])
+async def test_a_scan_is_prepared_for_ocr_in_the_sandbox(tmp_path: Path, steps: str) -> None:
+    """Each case has a new process, in which no earlier render has imported anything."""
+    source = tmp_path / "source"
+    target = tmp_path / "target"
+    Image.linear_gradient("L").convert("RGB").save(source, "TIFF", dpi=(200, 200))
+
+    async with RenderPool(load(worker_processes=1)) as pool:
+        rendered = await pool.render(source, target, processing.parse(steps), "alice")
+
+    assert rendered.sha256 == outcome(source, target, steps)
+    assert rendered.width == (128 if "dpi" in steps else 256)
 
 
 async def test_every_sample_comes_out_as_it_does_without_the_sandbox(tmp_path: Path) -> None:

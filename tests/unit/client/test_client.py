@@ -661,4 +661,6 @@ async def test_a_names_pages_are_listed_by_their_numbers(client, server):
     server.on("GET", IMAGE, httpx.Response(200, json={"renditions": renditions}))
 
     assert await client.pages(ID, "ocr") == [{"name": f"ocr-{page}", "page": page} for page in (1, 2, 10)]
-    assert await client.pages(ID) == []
+    assert await client.pages(ID, "ocr-3") == []
+    with pytest.raises(ValueError, match=r"no rendition orc\. It has: ocr, ocr-3, ocr-4, ocr-1, thumb\."):
+        await client.pages(ID, "orc")

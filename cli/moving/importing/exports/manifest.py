@@ -21,6 +21,7 @@ from cli.moving.importing.entry import BadFile, Entry, ImportSource
 from cli.moving.importing.exports.exported_hiding import ExportedHiding
 from cli.moving.importing.exports.exported_size import ExportedSize
 from cli.moving.push.find_files import is_left_out
+from common.domain.images.page_names import pages_of
 from common.domain.images.window import Window
 from common.domain.visibility.hiding import hidden_by, hiding_steps, in_order
 
@@ -85,6 +86,12 @@ class Line(BaseModel):
             self.hides[name] = [hidden.value for hidden in in_order(hidden_by(hiding_steps(steps)))]
         self.first_rendition, self.first_processing = next(iter(self.renditions.items()), (None, ""))
         return self
+
+    @property
+    def exported_name(self) -> str | None:
+        """The name of the file's rendition. That is its page, if `rendition` stands for only one."""
+        pages = pages_of(self.rendition, self.renditions) if self.rendition else []
+        return pages[0] if len(pages) == 1 else self.rendition
 
     @property
     def hiding(self) -> ExportedHiding:

@@ -31,9 +31,11 @@ def _of_first_rendition(value: ColumnElement[Any]) -> ColumnElement[Any]:
 
 
 def _awaited_by_names() -> ColumnElement[Any]:
-    """Looks up the steps that remakes await, only for an image that has names and no first rendition."""
-    lookup = select(func.aggregate_strings(_AWAITED_STEPS, _SEPARATOR)).where(_R.image_id == _C.id)
-    return case((_C.is_original_only & _C.names.is_not(None), lookup.correlate(IMAGES).scalar_subquery()))
+    """Looks up the steps that remakes await, each as NAME=STEPS, only for an image that names can bind."""
+    awaited = func.coalesce(_R.remake_name, "").concat("=").concat(_AWAITED_STEPS)
+    lookup = select(func.aggregate_strings(awaited, _SEPARATOR)).where(_R.image_id == _C.id)
+    may_be_bound = (_C.is_original_only | (_C.pages > 1)) & _C.names.is_not(None)
+    return case((may_be_bound, lookup.correlate(IMAGES).scalar_subquery()))
 
 
 # Select these beside the columns of `images`, for `to_viewed`.
@@ -76,6 +78,7 @@ def to_viewed(upload: Upload, row: Row) -> Viewed:
     """`row` has the upload's STANDING."""
     content = [steps for steps in (row["awaited_steps"], row["first_steps"]) if steps]
     # The database gives them in any order, but equal bindings must give equal variants.
-    awaited = sorted(row["awaited_by_names"].split(_SEPARATOR)) if row["awaited_by_names"] else []
+    lines = sorted(row["awaited_by_names"].split(_SEPARATOR)) if row["awaited_by_names"] else []
+    awaited = [(name, steps) for name, _, steps in (line.partition("=") for line in lines)]
     bindings = path_bindings(content, upload.names, awaited)
     return Viewed.of(upload, Standing.of(upload, bindings, is_refused=bool(row["is_refused"])))
