@@ -17,7 +17,7 @@ from common.formats.webp import riff_chunk
 from tests.support.files.pdf_files import page, pdf
 
 SECRET = b"the old picture"
-IMAGE = {"id": "1", "sha256": "0", "rendition": None, "renditions": {}, "hiding_renditions": []}
+IMAGE = {"id": "1", "sha256": "0", "rendition": None, "pages": None, "renditions": {}, "hiding_renditions": []}
 PROFILE = ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes()
 PICTURE = Image.effect_mandelbrot((48, 32), (-2, -1, 1, 1), 50).convert("RGB")
 ANIMATED = {"save_all": True, "append_images": [PICTURE.rotate(180)], "duration": 70, "loop": 3}

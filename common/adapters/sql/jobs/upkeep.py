@@ -125,7 +125,7 @@ class Upkeep(SlottedStore):
         """Counts the held images that were uploaded before that time, or with `trashed`, put into the trash."""
         # No index has this expression, so the database reads that of the held images.
         since = unindexed_value(_C.trashed_at if trashed else _C.created_at)
-        return (await self._db.scan(select(func.count()).where(IS_HELD, since < before))).scalar_one()
+        return int((await self._db.scan(select(func.count()).where(IS_HELD, since < before))).scalar_one())
 
     @changes
     async def purge(self, image_id: UUID, before: datetime) -> DeletedImage | None:
