@@ -10,6 +10,7 @@ from image_processor_client.errors import (
     NotFinished,
     ProcessingFailed,
     Refused,
+    SomeOnHold,
     Unreachable,
 )
 from image_processor_client.links import LinkSigner
@@ -74,6 +75,7 @@ __all__ = [
     "Refused",
     "Rendition",
     "Result",
+    "SomeOnHold",
     "Source",
     "SourceUrls",
     "TagCount",

@@ -72,5 +72,14 @@ class NotFinished(ImageProcessorError):
     """
 
 
+class SomeOnHold(ImageProcessorError):
+    """`delete_images` has `deleted` so many images, but has left `held` ones in place, because they are on hold."""
+
+    def __init__(self, deleted: int, held: int) -> None:
+        self.deleted = deleted
+        self.held = held
+        super().__init__(f"Images on hold weren't deleted ({held} kept, {deleted} deleted). An admin can end a hold.")
+
+
 class InvalidWebhook(ImageProcessorError):
     """The request isn't from the service, or is too old."""

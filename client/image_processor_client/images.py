@@ -10,6 +10,7 @@ from types import EllipsisType
 from typing import Any, cast
 
 from image_processor_client.arguments import ACCEPT_JSON, image_path, json_value, request_fields
+from image_processor_client.errors import SomeOnHold
 from image_processor_client.resources import Image
 from image_processor_client.service import Service
 from image_processor_client.waiting import poll_until_completed
@@ -47,6 +48,7 @@ class Images:
         public_from: datetime | str | EllipsisType | None = ...,
         public_until: datetime | str | EllipsisType | None = ...,
         private: bool | None = None,
+        hold: bool | None = None,
         key: str | None = None,
         replace: bool = False,
         uncover: bool = False,
@@ -62,6 +64,7 @@ class Images:
                 removes it.
             public_from, public_until: As in `upload`. None removes that time.
             private: True makes the image and its earlier versions private. False publishes only this image.
+            hold: True keeps the image and its earlier versions from every deletion. Only an admin sets or ends that.
             key, replace, uncover, trashed: See `move`, `trash` and `restore`.
             if_match: An ETag from `get_with_etag`. If the image has changed since, this raises Refused
                 (`precondition-failed`).
@@ -75,6 +78,7 @@ class Images:
             uncover=uncover or None,
             trashed=trashed,
             private=private,
+            hold=hold,
         )
         # The default is `...`, because None is a value here: it removes the label.
         removable = {"focus": focus, "public_from": public_from, "public_until": public_until}
@@ -113,7 +117,7 @@ class Images:
     async def delete(self, image_id: str) -> None:
         """Deletes an image with all its pictures, for good.
 
-        Does nothing if there is no such image.
+        Does nothing if there is no such image. Raises Refused (`on-hold`) if it is on hold.
         """
         await self._service.delete(image_path(image_id))
 
@@ -124,6 +128,13 @@ class Images:
 
         Their earlier versions go with them. `key_prefix` ends with `/`. `forever=True` deletes them for good, also from
         the trash. `dry_run=True` only counts. If it is interrupted, call it again.
+
+        `forever` skips the images that are on hold. It deletes all others, and then raises SomeOnHold.
         """
         body = request_fields(tag=tag, key_prefix=key_prefix, forever=forever, dry_run=dry_run)
-        return await self._service.post_in_pages("/api/v1/deletions", body, count_field="images")
+        pages = [page async for page in self._service.posted_pages("/api/v1/deletions", body)]
+        count = sum(int(page["images"]) for page in pages)
+        held = sum(page.get("held", 0) for page in pages)
+        if held and not dry_run:
+            raise SomeOnHold(count, held)
+        return count

@@ -120,12 +120,15 @@ class Service:
 
     async def post_in_pages(self, path: str, body: dict[str, Any], *, count_field: str) -> int:
         """Posts a change that the service applies page by page, and returns the sum of the pages' counts."""
-        total = 0
+        return sum([int(page[count_field]) async for page in self.posted_pages(path, body)])
+
+    async def posted_pages(self, path: str, body: dict[str, Any]) -> AsyncGenerator[Any]:
+        """Posts such a change, and iterates over the responses."""
         while True:
             page = await self.request_json("POST", path, json=body)
-            total += int(page[count_field])
+            yield page
             if page["next_cursor"] is None:
-                return total
+                return
             body = body | {"cursor": page["next_cursor"]}
 
     async def items(self, path: str, parameters: dict[str, Any]) -> AsyncGenerator[Any]:

@@ -1,6 +1,6 @@
 // The operations of the API.
 
-import { ImageProcessorError, NotFinished, ProcessingFailed } from "./errors.js"
+import { ImageProcessorError, NotFinished, ProcessingFailed, SomeOnHold } from "./errors.js"
 import { tokensOf } from "./login.js"
 import { addressOf, jsonOf, pause, refuseWebPage, retrying, send } from "./network.js"
 import { withFocus } from "./steps.js"
@@ -168,7 +168,15 @@ export class Client {
     const empty = ["tag", "keyPrefix"].find((name) => name in wanted && wanted[name] == null)
     if (empty) throw new TypeError(`The filter ${empty} has no value. Give it one, or leave it out.`)
     const { keyPrefix, dryRun, ...others } = wanted
-    return this.#total(`${API}/deletions`, { key_prefix: keyPrefix, dry_run: dryRun, ...others }, "images")
+    const body = { key_prefix: keyPrefix, dry_run: dryRun, ...others }
+    let count = 0
+    let held = 0
+    for await (const page of this.#postedPages(`${API}/deletions`, body)) {
+      count += page.images
+      held += page.held ?? 0
+    }
+    if (held && !body.dry_run) throw new SomeOnHold(count, held)
+    return count
   }
 
   async download(image, { rendition, original, signal } = {}) {
@@ -272,13 +280,17 @@ export class Client {
 
   async #total(path, body, counted) {
     let total = 0
+    for await (const page of this.#postedPages(path, body)) total += page[counted]
+    return total
+  }
+
+  async *#postedPages(path, body) {
     let cursor
     do {
       const page = await this.read(path, { method: "POST", json: { ...body, cursor } })
-      total += page[counted]
+      yield page
       cursor = page.next_cursor
     } while (cursor)
-    return total
   }
 
   async createWebhook(url, options = {}) {

@@ -55,6 +55,20 @@ export class NotFinished extends ImageProcessorError {
   }
 }
 
+export class SomeOnHold extends ImageProcessorError {
+  name = "SomeOnHold"
+
+  /**
+   * @param {number} deleted
+   * @param {number} held
+   */
+  constructor(deleted, held) {
+    super(`Images on hold weren't deleted (${held} kept, ${deleted} deleted). An admin can end a hold.`)
+    this.deleted = deleted
+    this.held = held
+  }
+}
+
 export class InvalidWebhook extends ImageProcessorError {
   name = "InvalidWebhook"
 }

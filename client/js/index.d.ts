@@ -298,7 +298,7 @@ export interface RequestOptions extends Sending {
 }
 
 /** `metadata` is merged, and the other values replace. Null removes a member of `metadata`, the focus or a time. */
-export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus" | "private" | "trashed"> & Pick<Terms, "public_from" | "public_until"> & { key: string; replace: boolean; uncover: boolean }>
+export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus" | "private" | "hold" | "trashed"> & Pick<Terms, "public_from" | "public_until"> & { key: string; replace: boolean; uncover: boolean }>
 
 /** Every method can throw Refused and Unreachable. */
 export class Client {
@@ -598,6 +598,11 @@ export class Unreachable extends ImageProcessorError {}
 export class ProcessingFailed extends ImageProcessorError {
   code: string
   image: TicketImage
+}
+/** `deleteImages` with `forever` has left images in place, because they are on hold. It has deleted all others. */
+export class SomeOnHold extends ImageProcessorError {
+  deleted: number
+  held: number
 }
 export class NotFinished extends ImageProcessorError {
   image: TicketImage

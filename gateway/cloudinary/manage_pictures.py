@@ -31,6 +31,7 @@ from common.errors import (
     ImageNotFound,
     InvalidParameter,
     KeyTaken,
+    OnHold,
     PreconditionFailed,
     Unavailable,
     WouldUncover,
@@ -232,41 +233,76 @@ class CloudPictures:
         return await self.delete(fields.text("public_id"))
 
     async def delete_many(self, fields: Fields) -> dict[str, bool]:
-        """Deletes each of `public_ids`, and returns for each whether it existed. Raises InvalidParameter."""
+        """Deletes each of `public_ids`, and returns for each whether it existed.
+
+        Raises InvalidParameter. Raises OnHold once it has deleted all that no hold keeps.
+        """
         fields.refuse_if_set(("keep_original", "transformations", "prefix", "all"), "Name whole pictures in public_ids")
         public_ids = await self._read_public_ids(fields)
-        existed = await overlap(self.delete, public_ids, PICTURES_AT_ONCE)
+        held_ids = []
+
+        async def delete_unless_held(public_id: str) -> bool:
+            try:
+                return await self.delete(public_id)
+            except OnHold:
+                held_ids.append(public_id)
+                return True
+
+        existed = await overlap(delete_unless_held, public_ids, PICTURES_AT_ONCE)
+        if held_ids:
+            raise OnHold(
+                f"A hold keeps {len(held_ids)} of these pictures, or earlier versions of them: "
+                f"{', '.join(sorted(held_ids))}. The rest was deleted. Ask an admin to end the holds."
+            )
         return dict(zip(public_ids, existed, strict=True))
 
     async def delete(self, public_id: str) -> bool:
         """Deletes a picture and all its versions, also those in the trash. Returns whether there were any.
 
         If an error interrupts it, calling it again deletes the remaining versions.
+
+        Raises OnHold. A held picture stays as it is. If only earlier versions are held, it deletes the rest first.
         """
         key = self._key_of(public_id)
         if key is None:
             return False
 
         existed = False
+        has_held = False
         while True:
             # Trash the picture first. A trashed picture can't be renamed, so no concurrent request can move it or its
             # versions to another public id while they are being deleted.
-            if await self._change_picture(public_id, Change(trashed=True)):
+            if await self._change_picture(public_id, Change(trashed=True), refuses_held=True):
                 self.drop_from_cache(public_id)
 
             async with self._limits.searches.slot(self._payer):
-                versions = await self._ports.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=True)
+                versions = await self._ports.keys.versions(
+                    self.source.owner, key, VERSIONS_AT_ONCE, trashed=True, with_held=not has_held
+                )
             if not versions:
-                return existed
+                break
 
             existed = True
             for version in versions:
-                await self._delete_version(version.id)
+                if version.hold or not await self._try_delete_version(version.id):
+                    has_held = True
 
-    async def _delete_version(self, image_id: UUID) -> None:
-        with suppress(ImageNotFound):
-            async with self._limits.changes.slot(self._payer):
-                await delete_image(self._ports, self.principal, image_id)
+        if has_held:
+            raise OnHold(
+                f"A version of {public_id} is on hold, and stays in the trash. The other versions were deleted. "
+                "Ask an admin to end the hold."
+            )
+        return existed
+
+    async def _try_delete_version(self, image_id: UUID) -> bool:
+        """Returns False if the version is on hold."""
+        try:
+            with suppress(ImageNotFound):
+                async with self._limits.changes.slot(self._payer):
+                    await delete_image(self._ports, self.principal, image_id)
+        except OnHold:
+            return False
+        return True
 
     # ---- Windows
 
@@ -356,11 +392,13 @@ class CloudPictures:
             if image is not None:
                 await change_image(self._ports, self._limits, self.principal, image, Change(trashed=True))
 
-    async def _change_picture(self, public_id: str, change: Change) -> Image | None:
+    async def _change_picture(self, public_id: str, change: Change, *, refuses_held: bool = False) -> Image | None:
         """Changes the image that has the public id, and returns it. Returns None if no image has that id.
 
         Another request may rename the image between the lookup and the change. So the change is conditional on the
         image's row being unchanged, and otherwise starts again with the lookup.
+
+        With `refuses_held`, it raises OnHold for an image on hold.
         """
         for _ in range(MAX_CHANGE_ATTEMPTS):
             picture = await self.find(public_id)
@@ -370,6 +408,8 @@ class CloudPictures:
             with suppress(PreconditionFailed, ImageNotFound):
                 image = await self._read_image(picture.id)
                 if image and image.key == picture.key:
+                    if refuses_held and image.hold:
+                        raise OnHold(f"{public_id} is on hold, so it wasn't deleted. Ask an admin to end the hold.")
                     conditional_change = replace(change, versions=frozenset({image.version}))
                     return await change_image(self._ports, self._limits, self.principal, image, conditional_change)
 

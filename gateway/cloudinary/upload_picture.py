@@ -33,6 +33,7 @@ from common.errors import (
     ImageNotFound,
     InvalidParameter,
     KeyTaken,
+    OnHold,
     Unavailable,
     UnsupportedMedia,
     WouldUncover,
@@ -375,7 +376,7 @@ class CloudUploads:
             image = await wait_until_final(self._ports, read_image, image.id, OVERWRITE_SECONDS)
 
         if image.status is ImageStatus.FAILED:
-            with suppress(ImageNotFound, Unavailable):
+            with suppress(ImageNotFound, OnHold, Unavailable):
                 await delete_image(self._ports, principal, image.id)
             reason = image.failure.detail if image.failure else ""
             raise UnsupportedMedia(f"{reason} The earlier picture stays.".strip())

@@ -1,13 +1,12 @@
 """Trash or delete the images that have a tag or lie in a folder, a page at a time.
 
 Each image goes as it does by its own request, with the same events and audit entries. Those that are only found through
-it go first, so the same call finishes one that was cut short.
+it go first, so the same call finishes one that was cut short. An image on hold can be trashed, but not deleted.
 
 A slot of `searches`, `reads` or `changes` is held for one step only, so other requests get their turn in between.
 """
 
-from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
@@ -16,7 +15,7 @@ from common.domain.images.image import Image, Upload
 from common.domain.images.image_keys import with_labels
 from common.domain.images.image_selection import ImageSelection
 from common.domain.images.key_state import EarlierVersion
-from common.errors import ImageNotFound
+from common.errors import ImageNotFound, OnHold
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.change_image import change_image
@@ -27,12 +26,13 @@ from gateway.images.delete_image import delete_image
 MAX_IMAGES = 200
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Progress:
-    """How many images a page had, and the next page's `before` if more may follow."""
+    """How many images a page has taken, how many it has skipped as `held`, and the next page's `before`, if any."""
 
-    images: int
-    last: UUID | None
+    images: int = 0
+    held: int = 0
+    last: UUID | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,25 +73,28 @@ class SelectionDeleter:
         """
         with self.limits.paid_by(self.caller.payer):
             image_ids = await self.ports.catalog.candidate_ids(self.selection, before=before, limit=MAX_IMAGES)
-        images = 0
+        progress = Progress()
         for image_id in image_ids:
             # Read only now, because it may have been changed, or have gone with another image.
             async with self.limits.reads.slot(self.caller.payer):
                 group = await self._group_of(image_id, for_trash=not forever and not dry_run)
             if group is None:
                 continue
-            room = MAX_IMAGES - images
-            size = self._count(group) if dry_run else len(group.members)
+            held = [each for each in group.members if forever and each.hold]
+            members = [each for each in group.members if not (forever and each.hold)]
+            room = MAX_IMAGES - progress.images
+            size = self._count(group, members) if dry_run else len(members)
 
             if forever and not dry_run:
-                images += await self._delete(group.members[:room])
+                await self._delete(members[:room], progress)
                 if size > room:
-                    return Progress(images, _position_at(image_id))
-            elif images and size > room:
-                return Progress(images, _position_at(image_id))
+                    return replace(progress, last=_position_at(image_id))
+            elif progress.images and size > room:
+                return replace(progress, last=_position_at(image_id))
             else:
-                images += size if dry_run else await self._trash(group)
-        return Progress(images, image_ids[-1] if len(image_ids) == MAX_IMAGES else None)
+                progress.images += size if dry_run else await self._trash(group)
+            progress.held += self._count(group, held)
+        return replace(progress, last=image_ids[-1] if len(image_ids) == MAX_IMAGES else None)
 
     async def _group_of(self, image_id: UUID, *, for_trash: bool) -> _Group | None:
         """Returns None if the image doesn't match."""
@@ -111,18 +114,21 @@ class SelectionDeleter:
             return None
         return await self.ports.images.get(holder.id)
 
-    def _count(self, group: _Group) -> int:
-        """Counts the image, and those that go with it but don't match by themselves."""
-        return 1 + sum(not self.selection.matches(each) for each in [*group.replacements, *group.versions])
+    def _count(self, group: _Group, members: list[Upload]) -> int:
+        """Counts these members, except those that match by themselves, and so are counted in a group of their own."""
+        return sum(each.id == group.image.id or not self.selection.matches(each) for each in members)
 
-    async def _delete(self, images: list[Upload]) -> int:
-        deleted = 0
+    async def _delete(self, images: list[Upload], progress: Progress) -> None:
         for each in images:
-            with suppress(ImageNotFound):
+            try:
                 async with self.limits.changes.slot(self.caller.payer):
                     await delete_image(self.ports, self.caller, each.id)
-                deleted += 1
-        return deleted
+            except ImageNotFound:
+                continue
+            except OnHold:  # since it was read
+                progress.held += 1
+            else:
+                progress.images += 1
 
     async def _trash(self, group: _Group) -> int:
         trashed = 0

@@ -19,6 +19,8 @@ const ACTIONS = {
   "image.rename": ["Changed the file name of the picture "],
   "image.replace": ["Uploaded a replacement for the picture "],
   "image.window": ["Changed when the picture ", " is public"],
+  "image.hold": ["Put the picture ", " on hold"],
+  "image.release": ["Ended the hold of the picture "],
   "image.takedown": ["Took the picture ", " down"],
   "original.delete": ["Deleted the original of the picture "],
   "file.refuse": ["Blocked the file of the picture "],

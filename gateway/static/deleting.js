@@ -22,7 +22,7 @@ let isEmptying = false
 export const named = (/** @type {Image[]} */ images) => (images.length === 1 ? `“${images[0].filename}”` : plural(images.length, "picture"))
 
 /** @param {Image[]} images */
-export const deleteForGood = (images) => askAndDelete(images, `Delete ${named(images)} for good?`, "Delete for good")
+export const deleteForGood = (images) => askAndDelete(images, (names) => `Delete ${names} for good?`, "Delete for good")
 
 // The question comes after the reading, so that it counts exactly what is deleted.
 export async function emptyTrash() {
@@ -33,7 +33,7 @@ export async function emptyTrash() {
     const owner = chosenAccount()
     for await (const image of patient.images({ trashed: true, ...(owner && { owner }) })) images.push(image)
     const trash = owner ? "this account's trash" : "the whole trash"
-    if (images.length) await askAndDelete(images, `Empty ${trash}, and delete ${named(images)} for good?`, "Empty trash")
+    if (images.length) await askAndDelete(images, (names) => `Empty ${trash}, and delete ${names} for good?`, "Empty trash")
     else say("The trash is empty.")
   } catch (error) {
     sayError(error)
@@ -42,11 +42,17 @@ export async function emptyTrash() {
 }
 
 /**
- * @param {Image[]} images
- * @param {string} question
+ * Skips the pictures that are on hold.
+ * @param {Image[]} chosen
+ * @param {(names: string) => string} questionAbout
  * @param {string} action
  */
-async function askAndDelete(images, question, action) {
+async function askAndDelete(chosen, questionAbout, action) {
+  const held = chosen.filter((image) => image.hold)
+  const images = chosen.filter((image) => !image.hold)
+  const heldWords = held.length ? `${named(held)} ${held.length === 1 ? "is" : "are"} on hold, and can't be deleted.` : ""
+  if (!images.length) return say(heldWords)
+  const question = questionAbout(named(images))
   if (!(await mayChange(images, { question, answer: action, warning: `This can't be undone.${whatStays(images)}` }))) return
   const spared = new Set()
   keepPlace(images)
@@ -56,6 +62,7 @@ async function askAndDelete(images, question, action) {
   const words = [
     deleted.length && `${named(deleted)} deleted for good.`,
     spared.size && `${plural(spared.size, "picture")} ${spared.size === 1 ? "was" : "were"} restored meanwhile, and not deleted.`,
+    heldWords,
   ]
   notify(words.filter(Boolean).join(" "))
   focusTiles({ onlyIfLost: true })

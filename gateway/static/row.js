@@ -115,7 +115,8 @@ export class Row {
   }
 }
 
-function timeLeft({ purge_at }) {
+function timeLeft({ hold, purge_at }) {
+  if (hold) return "On hold"
   const days = Math.round((new Date(purge_at) - Date.now()) / DAY_MILLISECONDS)
   return days < 1 ? "Last day" : `${plural(days, "day")} left`
 }
@@ -123,7 +124,8 @@ function timeLeft({ purge_at }) {
 function trashFacts(image) {
   const folder = folderOf(image.trashed_key ?? "").slice(0, -1)
   const place = isEarlier(image) ? "Was an earlier version" : `Was in ${folder || "All pictures"}`
-  return [make("bdi", {}, place), make("bdi", { className: "more" }, `Will be deleted on ${when({ created_at: image.purge_at })}`)]
+  const fate = image.hold ? "Stays until an admin ends its hold" : `Will be deleted on ${when({ created_at: image.purge_at })}`
+  return [make("bdi", {}, place), make("bdi", { className: "more" }, fate)]
 }
 
 function failureFacts(image) {

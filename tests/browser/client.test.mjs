@@ -260,6 +260,16 @@ test("an image is moved, found, trashed and restored", async () => {
   await assert.rejects(service.get(image), { status: 404 })
 })
 
+test("deleting many throws after its last page if some are on hold", async (t) => {
+  const url = await serving(t, (_, response, body) => {
+    const page = JSON.parse(body).cursor ? { images: 3, held: 0, next_cursor: null } : { images: 1, held: 2, next_cursor: "c" }
+    response.setHeader("Content-Type", "application/json").end(JSON.stringify(page))
+  })
+  const client = new Client(url, () => "token")
+  assert.equal(await client.deleteImages({ tag: "a", forever: true, dryRun: true }), 4)
+  await assert.rejects(client.deleteImages({ tag: "a", forever: true }), { name: "SomeOnHold", deleted: 4, held: 2 })
+})
+
 test("steps are listed and previewed, and a rendition is deleted", async () => {
   const image = await service.upload(photo, small)
   assert.equal((await service.steps())[0].name, "resize")

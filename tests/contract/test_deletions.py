@@ -215,3 +215,24 @@ async def test_calls_find_all_versions_that_came_after_a_picture_that_has_its_ke
 
     assert await total(world, tag="user:4", forever=True) == 3
     assert await places(images, [first, *later]) == {"gone"}
+
+
+@pytest.mark.parametrize("page_size", [1, 200])
+async def test_held_images_are_skipped_and_counted_once(world, images, page_size, monkeypatch):
+    monkeypatch.setattr("gateway.images.delete_selection.MAX_IMAGES", page_size)
+    *held, replacement = await versions(images, ("old",), TAGS, TAGS, TAGS)
+    for each in held:
+        await images.change(each.id, None, Change(hold=True))
+    other = await add(images, None)
+
+    async def totals(**body):
+        pages = [{"next_cursor": None}]
+        while len(pages) == 1 or pages[-1]["next_cursor"]:
+            sent = body | {"tag": TAGS[0], "cursor": pages[-1]["next_cursor"]}
+            pages.append((await world.http.post(DELETIONS, headers=ALICE, json=sent)).json())
+            assert len(pages) < 20
+        return [sum(page[name] for page in pages[1:]) for name in ("images", "held")]
+
+    assert await totals(forever=True, dry_run=True) == [2, 3]
+    assert await totals(forever=True) == [2, 3]
+    assert (await places(images, held), await places(images, [replacement, other])) == ({"trash"}, {"gone"})

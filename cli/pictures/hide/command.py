@@ -147,6 +147,8 @@ async def hide(
     uploaded = await replacement.trash(uploaded, choices.to_trash)
     key = f"the key {printable(uploaded['key'])}" if uploaded["key"] else "no key"
     typer.echo(f"The copy {uploaded['id']} has {key}, and {image_id} is in the trash.")
+    if original["hold"]:
+        typer.echo("It is on hold, so its unredacted file stays there until an admin ends the hold.")
 
     problems = await _check_links(client, anonymous_client, replacement, original, uploaded)
     if isinstance(edit, StepEdit) and Hidden.FACES in edit.hides and not interactive:

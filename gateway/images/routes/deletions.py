@@ -29,6 +29,7 @@ class DeletionResource(BaseModel):
     """Says how many `images` this call has trashed, deleted or counted. `next_cursor` is null at the end."""
 
     images: int
+    held: int = Field(description="how many more `forever` has left in place, because they are on hold")
     next_cursor: str | None
 
 
@@ -53,4 +54,4 @@ async def delete_images(caller: Caller, gateway: InGateway, request: Request) ->
     async with gateway.limits.bulk_changes.slot(caller.payer):
         progress = await deleter.run_page(before, forever=body.forever, dry_run=body.dry_run)
     cursor = cursor_of(progress.last, *query) if progress.last else None
-    return json_response(DeletionResource(images=progress.images, next_cursor=cursor), status=202)
+    return json_response(DeletionResource(images=progress.images, held=progress.held, next_cursor=cursor), status=202)

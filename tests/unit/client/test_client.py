@@ -30,6 +30,7 @@ from image_processor_client import (
     Password,
     ProcessingFailed,
     Refused,
+    SomeOnHold,
     Unreachable,
     resources,
     watermark,
@@ -121,6 +122,17 @@ async def test_a_stalled_body_is_repeated_and_no_other_400(client: Either, serve
 
     first, second = server.requests
     assert (first.content, first.headers["Idempotency-Key"]) == (second.content, second.headers["Idempotency-Key"])
+
+
+async def test_deleting_many_raises_after_its_last_page_if_some_are_on_hold(client: Either, server: Server) -> None:
+    pages = {"images": 1, "held": 2, "next_cursor": "c"}, {"images": 3, "held": 0, "next_cursor": None}
+    server.on("POST", "/api/v1/deletions", *(httpx.Response(202, json=page) for page in pages * 2))
+
+    assert await client.delete_images(tag="a", forever=True, dry_run=True) == 4
+    with pytest.raises(SomeOnHold) as raised:
+        await client.delete_images(tag="a", forever=True)
+
+    assert (raised.value.deleted, raised.value.held) == (4, 2)
 
 
 class Unseekable(io.BytesIO):

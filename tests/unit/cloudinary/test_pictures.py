@@ -17,7 +17,7 @@ from tests.support.api.fake_cloud import (
     same_second,  # noqa: F401 - a fixture
     signed,
 )
-from tests.support.api.gateway import ALICE
+from tests.support.api.gateway import ADMIN, ALICE
 from tests.support.files.pictures import photo_png
 from tests.support.worlds.overlaps import Overlaps
 
@@ -43,6 +43,22 @@ async def test_destroy_deletes_all_versions_and_nothing_else(monkeypatch):
         assert (await shop.http.get(A)).status_code == 404
         assert {each.hex for each in shop.world.images.uploads} == {other["asset_id"]}
         assert (await shop.call("destroy", public_id="a")).json() == {"result": "not found"}
+
+
+async def test_a_hold_keeps_a_picture_from_destroy_also_after_an_overwrite(monkeypatch):
+    monkeypatch.setattr(manage_pictures, "VERSIONS_AT_ONCE", 1)
+    async with cloud() as shop:
+        held = (await shop.upload(RED, public_id="a"))["asset_id"]
+        await shop.upload(public_id="b")
+        await shop.http.patch(f"/api/v1/images/{held}", headers=ADMIN, json={"hold": True})
+
+        refused = await shop.call("destroy", public_id="a")
+        assert (refused.status_code, "on hold" in refused.text, await shop.colour(A)) == (400, True, "red")
+
+        await shop.upload(BLUE, public_id="a")
+        refused = await shop.http.delete(RESOURCES, params={"public_ids[]": ["a", "b"]}, auth=LOGIN)
+        assert (refused.status_code, "A hold keeps 1 of" in refused.text) == (400, True)
+        assert {each.hex for each in shop.world.images.uploads} == {held}
 
 
 async def test_asset_id_is_an_id_on_our_api():

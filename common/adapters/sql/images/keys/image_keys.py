@@ -93,7 +93,9 @@ class ImageKeyStore(SlottedStore):
         return None if row is None else to_upload(row)
 
     @reads
-    async def versions(self, owner: str, key: str, limit: int, *, trashed: bool) -> list[Upload]:
+    async def versions(
+        self, owner: str, key: str, limit: int, *, trashed: bool, with_held: bool = True
+    ) -> list[Upload]:
         """Returns up to `limit` of the owner's uploads that have lost this key or wait for it, the newest first.
 
         With `trashed`, also those in the trash, and those that had the key when they were trashed.
@@ -110,6 +112,8 @@ class ImageKeyStore(SlottedStore):
         query = select(IMAGES).join_from(ids, IMAGES, _C.id == ids.c.id).where(is_owned_by(owner), ~IS_COPY)
         if not trashed:
             query = query.where(_C.trashed_at.is_(None))
+        if not with_held:
+            query = query.where(~_C.hold)
         result = await self._db.scan(query.order_by(ids.c.id.desc()).limit(limit))
         return [to_upload(row) for row in result.mappings()]
 
