@@ -342,8 +342,11 @@
 ## how long an object that belongs to no image is kept, because its upload may still be running
 # sweep_grace_seconds: 3600
 
-## days after the upload when an image is deleted; default: never
+## days after the upload when an image is deleted; default: never. A new or shorter time applies after a day. Give all workers the same value
 # retention_days:
+
+## days after the upload when an original is deleted, while its results stay; default: never. A new or shorter time applies after a day. Give all workers the same value, and the gateways' SOURCES
+# original_retention_days:
 
 ## days until a trashed image, or an original that the sweep has set aside, is deleted; give gateways and workers the same value
 # trash_days: 30

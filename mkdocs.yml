@@ -49,6 +49,7 @@ nav:
           - Change sizes and repair pictures: guides/remake.md
       - Who sees what:
           - Private pictures: guides/private.md
+          - Keep records: guides/records.md
           - Take a picture down: guides/takedown.md
           - Erase an account or a user: guides/erase.md
           - Logins and API keys: guides/login.md

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0078, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0079, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -276,6 +276,8 @@ CREATE TABLE images (
     original_deleted_at timestamp with time zone,
     original_restored_at timestamp with time zone,
     hold boolean DEFAULT false NOT NULL,
+    retention_from timestamp with time zone,
+    retention_skipped_version integer,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone) NOT VALID,
@@ -307,6 +309,8 @@ CREATE INDEX images_public_until ON images USING btree (id, public_until, owner)
 CREATE INDEX images_read_due ON images USING btree (read_due_at) WHERE read_due_at IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_replacing ON images USING btree (id) WHERE wanted_key IS NOT NULL AND NOT deleted;
+
+CREATE INDEX images_retention ON images USING btree (retention_from) WHERE retention_from IS NOT NULL AND original_deleted_at IS NULL AND NOT deleted AND (retention_skipped_version IS NULL OR retention_skipped_version <> version);
 
 CREATE INDEX images_sha256 ON images USING btree (sha256, owner, id);
 
@@ -490,6 +494,15 @@ CREATE TABLE retention_clock (
     ran_at timestamp with time zone NOT NULL,
     paused_at timestamp with time zone,
     CONSTRAINT retention_clock_pkey PRIMARY KEY (id)
+);
+
+CREATE TABLE retention_rules (
+    expiring text NOT NULL,
+    age_seconds double precision NOT NULL,
+    spared text NOT NULL,
+    announced_at timestamp with time zone NOT NULL,
+    passed_id uuid,
+    CONSTRAINT retention_rules_pkey PRIMARY KEY (expiring)
 );
 
 CREATE TABLE retired_results (

@@ -299,7 +299,7 @@ def upkeep_policy(settings: Settings) -> UpkeepPolicy:
         sweep_every=timedelta(seconds=settings.sweep_interval_seconds),
         paces_sweep="sweep_interval_seconds" not in settings.model_fields_set,
         grace=timedelta(seconds=settings.sweep_grace_seconds),
-        keep_for=settings.retention.keep_for,
+        retention_rules=settings.retention_rules(),
         has_one_clock=settings.is_one_process,
         remembers_names=settings.remember_names,
         trash_for=settings.retention.trash_for,

@@ -15,7 +15,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Self
@@ -57,6 +57,7 @@ from common.config.value_parsing import SECONDS, parse_value
 from common.config.worker import WorkerSettings
 from common.domain.accounts.demo_accounts import subject_of
 from common.domain.delivery.link import link_path
+from common.domain.images.retention_rule import Expiring, RetentionRule
 from common.errors import WrongConfiguration
 from common.runtime.logins import FileSecret
 from common.runtime.plugins import load_plugins
@@ -219,6 +220,15 @@ class Settings(
         if not _is_draft.get():
             warn_of_unused(self)
         return self
+
+    def retention_rules(self) -> list[RetentionRule]:
+        """Returns a rule for each of RETENTION_DAYS and ORIGINAL_RETENTION_DAYS that is set."""
+        rules = []
+        if keep_for := self.retention.keep_for:
+            rules.append(RetentionRule(Expiring.IMAGES, keep_for))
+        if days := self.original_retention_days:
+            rules.append(RetentionRule.of_originals(timedelta(days=days), self.declared_sources()))
+        return rules
 
     def account_of(self, owner: str) -> str:
         """Returns the account that `owner` names. A demo user's images are stored under their tokens' `sub`."""

@@ -121,7 +121,18 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
         description="how long an object that belongs to no image is kept, because its upload may still be running",
     )
     retention_days: float | None = Field(
-        None, gt=0, le=36_500, description="days after the upload when an image is deleted; default: never"
+        None,
+        gt=0,
+        le=36_500,
+        description="days after the upload when an image is deleted; default: never. A new or shorter time applies "
+        "after a day. Give all workers the same value",
+    )
+    original_retention_days: float | None = Field(
+        None,
+        gt=0,
+        le=36_500,
+        description="days after the upload when an original is deleted, while its results stay; default: never. A new "
+        "or shorter time applies after a day. Give all workers the same value, and the gateways' SOURCES",
     )
     trash_days: float = Field(
         TRASH_DAYS,

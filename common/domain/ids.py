@@ -2,6 +2,7 @@
 
 import secrets
 import time
+from datetime import datetime
 from uuid import UUID
 
 
@@ -21,3 +22,9 @@ def uuid7() -> UUID:
 def time_of(uuid: UUID) -> float:
     """Returns when a UUIDv7 was made, in seconds since 1970, rounded down to the millisecond."""
     return (uuid.int >> 80) / 1000
+
+
+def last_id_at(moment: datetime) -> UUID:
+    """Returns an id that sorts after every UUIDv7 of that millisecond, and before every later one."""
+    milliseconds = max(0, int(moment.timestamp() * 1000))
+    return UUID(int=((milliseconds + 1) << 80) - 1)

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from common.adapters.sql.events.webhooks import WebhookStore
     from common.adapters.sql.health import DatabaseHealth
     from common.adapters.sql.images.changing.originals import OriginalStore
+    from common.adapters.sql.images.changing.retention import RetentionStore
     from common.adapters.sql.images.embedded import EmbeddedStore
     from common.adapters.sql.images.hiding.hidden_files import HiddenFileStore
     from common.adapters.sql.images.keys.image_keys import ImageKeyStore
@@ -65,6 +66,7 @@ class Stores:
 
     images: ImageStore
     originals: OriginalStore
+    retention: RetentionStore
     renditions: RenditionStore
     remakes: RemakeStore
     embedded: EmbeddedStore

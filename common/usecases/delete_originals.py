@@ -1,6 +1,6 @@
 """Delete the originals of images, which keep their results."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
 from uuid import UUID
 
@@ -16,7 +16,9 @@ from common.usecases.finish_deletion import BATCH, finish_or_postpone
 from common.usecases.read_object import read_object
 
 
-async def mark_originals_deleted(ports: Ports, image_ids: Collection[UUID]) -> DeletedOriginals:
+async def mark_originals_deleted(
+    ports: Ports, image_ids: Collection[UUID], versions: Mapping[UUID, int] | None = None
+) -> DeletedOriginals:
     """Does what `OriginalStore.delete_originals` does. Call `remove_originals` next.
 
     It also skips a watermark of the operator's sources, and an image that needs its original to repair a lost result.
@@ -26,7 +28,7 @@ async def mark_originals_deleted(ports: Ports, image_ids: Collection[UUID]) -> D
     for image_id in image_ids:
         if obstacle := await _obstacle_outside_database(ports, image_id):
             skipped[image_id] = obstacle
-    outcome = await ports.originals.delete_originals([each for each in image_ids if each not in skipped])
+    outcome = await ports.originals.delete_originals([each for each in image_ids if each not in skipped], versions)
     outcome.skipped |= skipped
     return outcome
 

@@ -206,7 +206,8 @@ def _distributed(
         web=WebClientOnUse(settings, stack),
         downloader=open_downloader(settings, stack) if settings.import_hosts and not for_worker else None,
         limiter=_limiter_in_redis(redis, *settings.rate) if settings.rate and not for_worker else None,
-        sources=ConfiguredSources(sources),
+        # A worker serves no source, but must keep the originals of their watermarks.
+        sources=ConfiguredSources(settings.declared_sources() if for_worker else sources),
         origins=open_origins(settings, sources, stack),
         budgets=open_budgets(sources, partial(_limiter_in_redis, redis)),
     )

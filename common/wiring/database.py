@@ -23,6 +23,7 @@ def sql_stores(database: Database, *, keeps_audit: bool = True, remembers_names:
     from common.adapters.sql.images import embedded
     from common.adapters.sql.images.adding.owner_limits import OwnerLimiter
     from common.adapters.sql.images.changing.originals import OriginalStore
+    from common.adapters.sql.images.changing.retention import RetentionStore
     from common.adapters.sql.images.hiding import hidden_files
     from common.adapters.sql.images.keys import image_keys
     from common.adapters.sql.images.listing import catalog
@@ -40,6 +41,7 @@ def sql_stores(database: Database, *, keeps_audit: bool = True, remembers_names:
     return Stores(
         images=ImageStore(database, limiter, published),
         originals=OriginalStore(database),
+        retention=RetentionStore(database),
         renditions=renditions.RenditionStore(database, limiter),
         remakes=remakes.RemakeStore(database),
         embedded=embedded.EmbeddedStore(database),

@@ -49,6 +49,7 @@ TABLES = [
     "worker_reports",
     "backlog_counts",
     "retention_clock",
+    "retention_rules",
     "sign_of_life",
     "retired_results",
     "deletions",

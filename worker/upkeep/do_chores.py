@@ -5,13 +5,14 @@ One worker does each.
 
 import math
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from common.domain.accounts.erasure import KEEP_ERASURES_FOR
 from common.domain.images.image import TRASH_DAYS
+from common.domain.images.retention_rule import CHECK_SETTING, Expiring, RetentionRule, announce
 from common.domain.sources.fetch import FETCHES_KEPT, PURGES_KEPT
 from common.domain.wrong_clock import CHECK_CLOCK, RetentionClock
 from common.errors import Unavailable
@@ -20,10 +21,12 @@ from common.ports import Ports
 from common.usecases.mark_store import ADVICE, Ownership, mark_store
 from worker.upkeep.check_originals import ORIGINALS_LOST, are_originals_lost
 from worker.upkeep.expire_images import empty_trash, expire_images
+from worker.upkeep.expire_originals import expire_originals
 from worker.upkeep.set_aside import review_set_aside
 from worker.upkeep.sweep import sweep
 
 EXPIRE_EVERY = timedelta(minutes=10)
+WARN_OF_GRACE_EVERY = timedelta(hours=1)
 # The sweep takes about 1.4 CPU ms for a row, in the worker and the store. That is 2 % of this.
 SWEEP_INTERVAL_PER_ROW = timedelta(milliseconds=70)
 FORGOTTEN_AT_ONCE = 1000
@@ -37,7 +40,7 @@ class UpkeepPolicy:
 
     `grace`: how long an object must be superfluous before the sweep removes it.
 
-    `keep_for`: None keeps images for ever.
+    `retention_rules`: without any, images and their originals are kept for ever.
     `preset_marks`: the images that presets and DEFAULT_PROCESSING use as watermarks, which never expire.
     `keep_audit_for`: None keeps audit entries for ever.
     `paces_sweep`: a large library is swept less often than `sweep_every`.
@@ -47,8 +50,8 @@ class UpkeepPolicy:
 
     sweep_every: timedelta
     grace: timedelta
-    keep_for: timedelta | None
     keep_events_for: timedelta
+    retention_rules: Sequence[RetentionRule] = ()
     trash_for: timedelta = timedelta(days=TRASH_DAYS)
     keep_audit_for: timedelta | None = None
     preset_marks: frozenset[UUID] = frozenset()
@@ -107,15 +110,44 @@ async def _apply_retention(ports: Ports, policy: UpkeepPolicy, now: datetime) ->
 
     Returns whether the trash was due.
     """
-    if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
-        await expire_images(ports, policy.keep_for, policy.preset_marks, now=now)
+    for rule in policy.retention_rules:
+        is_turn = await ports.upkeep.claim_chore(f"expire {rule.expiring}", min(EXPIRE_EVERY, rule.age))
+        if is_turn and await _has_grace_ended(ports, rule):
+            await _apply_rule(ports, policy, rule, now)
     if is_due := await ports.upkeep.claim_chore("trash", min(EXPIRE_EVERY, policy.trash_for)):
+        # A rule that is set again gets a new day of grace.
+        await ports.retention.forget_rules(set(Expiring) - {rule.expiring for rule in policy.retention_rules})
         await empty_trash(ports, policy.trash_for, now=now)
         if policy.keep_audit_for is not None:
             await _expire_audit_entries(ports, policy.keep_audit_for, now)
         await _expire_names(ports, now)
         await _expire_rollback_files(ports, now - policy.trash_for)
     return is_due
+
+
+async def _has_grace_ended(ports: Ports, rule: RetentionRule) -> bool:
+    """Begins a day of grace if the rule is new or stricter. During that day, it logs how much is due."""
+    now = await ports.upkeep.now()
+    last = await ports.retention.announced_rule(rule.expiring)
+    announced = announce(rule, last, now)
+    if announced != last:
+        has_lost_source = last is not None and rule.spares_less_than(last.rule)
+        await ports.retention.record_rule(announced, walks_again=has_lost_source)
+    if now >= announced.applies_from:
+        return True
+    if await ports.upkeep.claim_chore(f"grace of {rule.expiring}", WARN_OF_GRACE_EVERY) or announced != last:
+        reason = announced.pause_reason(await ports.retention.count_due(announced))
+        log.warning("retention waits for a day", reason=reason, advice=CHECK_SETTING)
+    return False
+
+
+async def _apply_rule(ports: Ports, policy: UpkeepPolicy, rule: RetentionRule, now: datetime) -> None:
+    if rule.expiring is Expiring.IMAGES:
+        await expire_images(ports, rule.age, policy.preset_marks, now=now)
+        return
+    # By the database's clock and by this process's, so that one wrong clock deletes nothing.
+    now = min(await ports.upkeep.now(), now)
+    await expire_originals(ports, rule, policy.preset_marks, now - rule.age, now - policy.grace)
 
 
 async def _expire_rollback_files(ports: Ports, before: datetime) -> None:

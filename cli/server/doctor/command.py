@@ -150,8 +150,9 @@ def _storage_examinations(settings: Settings, sources: Mapping[str, Source], por
     examinations["marker"] = partial(examine_marker, ports)
     if settings.mode == "distributed":
         examinations["link key"] = partial(examine_link_keys, settings, ports)
-    if settings.is_one_process:
-        examinations["retention"] = partial(examine_retention, ports.upkeep)
+    rules = settings.retention_rules()
+    if settings.is_one_process or rules:
+        examinations["retention"] = partial(examine_retention, ports, rules, has_one_clock=settings.is_one_process)
     # Originals that the database doesn't know are set aside for a while before they are deleted.
     examinations["set aside"] = partial(examine_set_aside, settings, ports.blobs)
     return examinations

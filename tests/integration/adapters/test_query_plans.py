@@ -35,6 +35,7 @@ from common.domain.images.image import IdempotencyKey
 from common.domain.images.image_selection import ImageSelection
 from common.domain.images.list_filter import AnyOf, ListFilter
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
+from common.domain.images.retention_rule import AnnouncedRule, Expiring, RetentionRule
 from common.domain.jobs.completion import MAX_BATCH
 from common.domain.jobs.job import Lane
 from common.domain.jobs.job_selection import JobPosition, JobSelection
@@ -1128,3 +1129,27 @@ async def test_sqlite_finds_names_and_pictures_by_index(sqlite_url: str) -> None
     # Several images may have had the name, as a key or a file name. No index has their entries in one order.
     expected = {"SCAN": 0, "SEARCH": 3, "(old_key_hash=?)": 2, "(target=?)": 1, "TEMP B-TREE": 1}
     assert {words: by_earlier_name.count(words) for words in expected} == expected, by_earlier_name
+
+
+async def test_the_retention_of_originals_reads_only_its_batch(empty: str) -> None:
+    """Half of the images are past their time, and were skipped. One of those has changed since."""
+    rule = RetentionRule(Expiring.ORIGINALS, HOUR)
+    before = datetime.fromtimestamp(1_700_060_000, UTC)
+    await execute(empty, _MANY_ROWS)
+    async with opened(empty) as store:
+        await store.record_rule(AnnouncedRule(rule, before))
+    await execute(
+        empty,
+        f"""UPDATE images SET retention_from = created_at, retention_skipped_version = 0 WHERE id <= '{id_of(50_000)}';
+        UPDATE images SET version = 1 WHERE id = '{id_of(7)}';
+        UPDATE retention_rules SET passed_id = '{id_of(50_000)}'""",  # noqa: S608 - constants
+    )
+    await execute(empty, "VACUUM ANALYZE images")
+
+    async def one_round(store: SqlStores) -> None:
+        assert await store.queue_originals(before, 100) == 100
+        queued = await store.queued_originals(rule, before, 100)
+        assert [each.image_id for each in queued[:2]] == [id_of(7), id_of(50_001)]
+
+    for statement in await explained(empty, one_round):
+        assert statement.rows_read <= 101, statement.plan

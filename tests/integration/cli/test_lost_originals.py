@@ -54,7 +54,7 @@ async def test_a_recreated_bucket_is_an_error_if_there_are_images(world, tmp_pat
     assert (await Dependencies(world.ports).readiness(30)).is_ready
 
     with capture_logs() as lines:
-        await do_chores(world.ports, UpkeepPolicy(sweep_every=DAY, grace=DAY, keep_for=None, keep_events_for=DAY))
+        await do_chores(world.ports, UpkeepPolicy(sweep_every=DAY, grace=DAY, keep_events_for=DAY))
     failures = [each.detail for each in await examine(world.ports, 30) if each.level is Grade.FAILED]
 
     for errors in (failures, [line["event"] for line in lines if line["log_level"] == "error"]):

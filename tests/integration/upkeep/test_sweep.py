@@ -5,7 +5,7 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -18,6 +18,7 @@ from common.config.settings import Settings
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import FailureCode, ImageStatus
+from common.domain.images.retention_rule import AnnouncedRule
 from common.domain.images.set_aside import parse_key
 from common.errors import PictureRefused, Unavailable
 from common.ports import Ports
@@ -251,6 +252,8 @@ async def test_retention_keeps_the_marks_that_presets_name(installation):
         "two": f"watermark:{marks[1].id}:top|watermark:{marks[2].id}",
     }
     policy = upkeep_policy(Settings.model_construct(presets=presets, retention_days=1e-9, sweep_grace_seconds=0))
+    [rule] = policy.retention_rules
+    await installation.ports.retention.record_rule(AnnouncedRule(rule, datetime.now(UTC) - timedelta(days=2)))
 
     await do_chores(installation.ports, policy)
     await finish_due_deletions(installation.ports)

@@ -270,7 +270,7 @@ async def test_deliveries_are_kept_as_long_as_events(store: SqlStores) -> None:
     ports = replace(World().ports, upkeep=store, health=store)
 
     async def chores(keep_events_for: timedelta) -> int:
-        policy = UpkeepPolicy(sweep_every=HOLD, grace=HOLD, keep_for=None, keep_events_for=keep_events_for)
+        policy = UpkeepPolicy(sweep_every=HOLD, grace=HOLD, keep_events_for=keep_events_for)
         await store.execute(delete(CHORES))
         await do_chores(ports, policy)
         return len(await store.deliveries(hook.id, None, 10))

@@ -19,6 +19,7 @@ import pytest
 
 from cli.pictures.failed.find_jobs import FailedFilter, find_failed
 from common.adapters.sql.health import DatabaseHealth
+from common.adapters.sql.images.changing.retention import RetentionStore
 from common.adapters.sql.images.hiding.hidden_files import HiddenFileStore
 from common.adapters.sql.images.keys.image_keys import ImageKeyStore
 from common.adapters.sql.images.listing.catalog import Catalog
@@ -32,6 +33,7 @@ from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
+from common.domain.images.retention_rule import AnnouncedRule, Expiring, RetentionRule
 from common.domain.images.set_aside import parse_key
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import JobMessage
@@ -384,8 +386,12 @@ async def clean(_: Life, ports: Ports) -> None:
     await sweep(ports, timedelta(0), at_once)
 
 
+EXPIRE_AT_ONCE = RetentionRule(Expiring.IMAGES, timedelta(0))
+
+
 async def one_that_was_kept_for_long(life: Life) -> None:
     await one_in(ImageStatus.COMPLETED)(life)
+    await life.images.record_rule(AnnouncedRule(EXPIRE_AT_ONCE, await life.images.now()))
     life.let_pass(timedelta(days=2))
     # another worker's turn
     await life.images.claim_chore("sweep", timedelta(days=1))
@@ -397,7 +403,10 @@ async def expire(life: Life, ports: Ports) -> None:
 
     life.promises.doomed.add(life.image.id)
     policy = UpkeepPolicy(
-        sweep_every=timedelta(days=1), grace=timedelta(0), keep_for=timedelta(0), keep_events_for=timedelta(days=7)
+        sweep_every=timedelta(days=1),
+        grace=timedelta(0),
+        retention_rules=[EXPIRE_AT_ONCE],
+        keep_events_for=timedelta(days=7),
     )
     await do_chores(ports, policy)
     await sweep_if_due(ports, policy, never)
@@ -535,8 +544,9 @@ DEEDS = {
     "expire": Deed(
         one_that_was_kept_for_long,
         expire,
-        f"upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan upkeep.count_held "
-        "upkeep.claim_chore upkeep.now upkeep.trashed_before upkeep.count_held upkeep.now "
+        "upkeep.claim_chore upkeep.now retention.announced_rule "
+        f"upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan upkeep.count_held "
+        "upkeep.claim_chore retention.forget_rules upkeep.now upkeep.trashed_before upkeep.count_held upkeep.now "
         "upkeep.remove_rollback_files "
         "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets "
         "blobs.is_shared blobs.keys upkeep.scan upkeep.claim_chore",
@@ -645,6 +655,7 @@ PORTS: dict[str, type] = {
     "jobs": JobStore,
     "dispatch": DispatchStore,
     "upkeep": Upkeep,
+    "retention": RetentionStore,
     "ownership": Ownership,
     "health": DatabaseHealth,
     "blobs": BlobStore,
@@ -663,6 +674,7 @@ READ_ONLY = {
     "upkeep.known_images",
     "health.has_search_index",
     "upkeep.retention_clock",
+    *("retention.count_due", "retention.queued_originals"),
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
     *("blobs.check_free_space", "blobs.write_fault"),
     *("health.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "health.probe_standby"),
@@ -713,7 +725,9 @@ APART |= {"blobs.sync"}
 # If this is lost, the image's next new variant lends its placeholder.
 APART |= {"images.lend_placeholders"}
 # This touches no image. If it is lost, the next round of chores sets it.
-APART |= {"upkeep.set_retention_clock"}
+APART |= {"upkeep.set_retention_clock", "retention.record_rule"}
+# If one of these is lost, retention looks at the same images again.
+APART |= {"retention.queue_originals", "retention.skip_originals", "retention.postpone_originals"}
 # This touches no image. If it is lost, the operator repeats `claim-bucket`.
 APART |= {"ownership.record_place", "ownership.record_claim"}
 # These touch no image: see tests/unit/upkeep/test_sign_of_life.py.

@@ -15,7 +15,7 @@ from tests.support.virtual_time import in_virtual_time
 from tests.support.worlds.world import World
 from worker.upkeep.do_chores import UpkeepPolicy, sweep_if_due
 
-POLICY = UpkeepPolicy(sweep_every=timedelta(0), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=1))
+POLICY = UpkeepPolicy(sweep_every=timedelta(0), grace=timedelta(0), keep_events_for=timedelta(days=1))
 
 
 @pytest.fixture

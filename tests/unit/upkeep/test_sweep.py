@@ -390,7 +390,6 @@ async def test_only_one_worker_sweeps_at_a_time(world: World) -> None:
     policy = UpkeepPolicy(
         sweep_every=timedelta(hours=1),
         grace=timedelta(0),
-        keep_for=timedelta(days=1),
         keep_events_for=timedelta(days=7),
     )
     pauses = 0
@@ -416,9 +415,7 @@ async def test_rows_without_an_object_are_reported_until_the_count_is_stale(
 ) -> None:
     image = await world.image_in(ImageStatus.FAILED)
     del world.blobs.objects[Bucket.RAW, image.original.raw_key]
-    policy = UpkeepPolicy(
-        sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7)
-    )
+    policy = UpkeepPolicy(sweep_every=timedelta(hours=1), grace=timedelta(0), keep_events_for=timedelta(days=7))
 
     async def pause(_: float) -> bool:
         return True
@@ -445,9 +442,7 @@ async def test_a_full_store_is_swept(world, monkeypatch):
 
     monkeypatch.setattr(world.blobs, "check", full)
     await litter(world, Bucket.RAW, str(uuid7()))
-    policy = UpkeepPolicy(
-        sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7)
-    )
+    policy = UpkeepPolicy(sweep_every=timedelta(hours=1), grace=timedelta(0), keep_events_for=timedelta(days=7))
 
     await sweep_if_due(world.ports, policy, pause)
 
@@ -459,9 +454,7 @@ async def test_an_outage_puts_the_upkeep_off(world: World, monkeypatch: pytest.M
         raise Unavailable("database", "away")
 
     monkeypatch.setattr(world.images, "claim_chore", unavailable)
-    policy = UpkeepPolicy(
-        sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7)
-    )
+    policy = UpkeepPolicy(sweep_every=timedelta(hours=1), grace=timedelta(0), keep_events_for=timedelta(days=7))
 
     async def pause(_: float) -> bool:
         raise AssertionError

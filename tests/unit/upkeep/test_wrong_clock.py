@@ -42,7 +42,7 @@ async def test_a_gap_pauses_deletions_once(tmp_path, paused_days, deleting_day):
         return (
             len(kept),
             log.warning.called,
-            (await examine_retention(world.ports.upkeep)).level,
+            (await examine_retention(world.ports, POLICY.retention_rules, has_one_clock=True)).level,
         )
 
     for day in paused_days:

@@ -20,6 +20,11 @@ IN_TRASH = text("trashed_at IS NOT NULL AND NOT deleted")
 TO_PURGE = text("trashed_at IS NOT NULL AND NOT deleted AND NOT hold")
 # Likewise for `images_held` and `images_owner_held`. A held image is never `deleted`.
 IS_HELD = text("hold")
+# Likewise for `images_retention`.
+IN_RETENTION_QUEUE = text(
+    "retention_from IS NOT NULL AND original_deleted_at IS NULL AND NOT deleted "
+    "AND (retention_skipped_version IS NULL OR retention_skipped_version <> version)"
+)
 # How long an idempotency key is valid.
 KEY_LIFE = timedelta(hours=24)
 
@@ -62,6 +67,10 @@ class ImageRow(SQLModel, table=True):
     # An original's age counts from `original_restored_at` if an upload has brought it back, and else from `created_at`.
     original_deleted_at: datetime | None = Field(sa_type=UtcDateTime)
     original_restored_at: datetime | None = Field(sa_type=UtcDateTime)
+    # Null until retention has come to the image: see changing/retention.py. It looks at the original again once
+    # `retention_from` is old enough, but not while the image has the version at which it was skipped.
+    retention_from: datetime | None = Field(sa_type=UtcDateTime)
+    retention_skipped_version: int | None
 
     # The names and labels. The first four are JSON, as text: jsonb would reorder their members.
     names: str | None = Field(sa_type=Text)

@@ -31,6 +31,18 @@ class RetentionClockRow(SQLModel, table=True):
     paused_at: datetime | None = Field(sa_type=UtcDateTime)
 
 
+class RetentionRuleRow(SQLModel, table=True):
+    """An `AnnouncedRule`. `spared` is JSON. `passed_id` is how far the retention of originals has walked."""
+
+    __tablename__ = "retention_rules"
+
+    expiring: str = Field(sa_type=Text, primary_key=True)
+    age_seconds: float = Field(sa_type=Double)
+    spared: str = Field(sa_type=Text)
+    announced_at: datetime = Field(sa_type=UtcDateTime)
+    passed_id: UUID | None
+
+
 class DatabaseIdRow(SQLModel, table=True):
     """The only row has the random id of a PostgreSQL database, and the place where it may delete objects."""
 
@@ -126,5 +138,6 @@ RENDER_CALLS: Table = SQLModel.metadata.tables["render_calls"]
 CHORES: Table = SQLModel.metadata.tables["chores"]
 DATABASE_ID: Table = SQLModel.metadata.tables["database_id"]
 RETENTION_CLOCK: Table = SQLModel.metadata.tables["retention_clock"]
+RETENTION_RULES: Table = SQLModel.metadata.tables["retention_rules"]
 SIGN_OF_LIFE: Table = SQLModel.metadata.tables["sign_of_life"]
 WORKER_REPORTS: Table = SQLModel.metadata.tables["worker_reports"]

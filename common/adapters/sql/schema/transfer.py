@@ -34,6 +34,7 @@ _NOT_COPIED = frozenset(
         "recent_erasures",
         "render_calls",
         "retention_clock",
+        "retention_rules",
         "sign_of_life",
         # Triggers fill these two, with other rows than on SQLite.
         "total_changes",

@@ -4,10 +4,10 @@ Whoever adds or retries a job locks its image, and refuses if the original is de
 never has a job. An original comes back only while no deletion of its object is left, so none can remove the new file.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from uuid import UUID
 
-from sqlalchemy import select
+from sqlalchemy import select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import Row
@@ -19,6 +19,7 @@ from common.adapters.sql.images.hiding.takedown_traces import marks_in_use
 from common.adapters.sql.images.locks import locking, locking_free
 from common.adapters.sql.images.rows import changed_image, read_images, set_columns
 from common.adapters.sql.images.tables import DELETIONS, IMAGES, RENDITIONS
+from common.adapters.sql.index_order import unindexed
 from common.domain.images.deletion import DELETION_GRACE, Deletion
 from common.domain.images.image import Image
 from common.domain.images.original_deletion import DeletedOriginals, Obstacle, obstacle_in
@@ -37,19 +38,25 @@ class OriginalStore(SlottedStore):
         self._db = database
 
     @changes
-    async def delete_originals(self, image_ids: Collection[UUID]) -> DeletedOriginals:
+    async def delete_originals(
+        self, image_ids: Collection[UUID], versions: Mapping[UUID, int] | None = None
+    ) -> DeletedOriginals:
         """Marks the originals of up to a few hundred images as deleted, and frees their quota.
 
         It checks each image while that is locked, and skips those with an `Obstacle`. It doesn't look at the object
         store. An image that somebody else has locked gets a transaction of its own, as locks.py demands.
+        With `versions`, an image whose row has another version by now counts as missing.
         """
+        existing = _EXISTING
+        if versions is not None:
+            existing = existing.where(unindexed(tuple_(_C.id, _C.version).in_(list(versions.items()))))
         outcome = DeletedOriginals()
         async with self._db.transaction() as connection:
-            free = (await connection.execute(locking_free(_EXISTING.where(_C.id.in_(image_ids))))).mappings().all()
+            free = (await connection.execute(locking_free(existing.where(_C.id.in_(image_ids))))).mappings().all()
             await self._delete_locked(connection, free, outcome)
         for image_id in sorted(set(image_ids) - {row["id"] for row in free}):
             async with self._db.transaction() as connection:
-                rows = (await connection.execute(locking(_EXISTING.where(_C.id == image_id)))).mappings().all()
+                rows = (await connection.execute(locking(existing.where(_C.id == image_id)))).mappings().all()
                 await self._delete_locked(connection, rows, outcome)
             if not rows:
                 outcome.skipped[image_id] = Obstacle.NO_IMAGE
