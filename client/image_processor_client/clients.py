@@ -157,6 +157,7 @@ class Client:
     default_processing = _blocking(Operations.default_processing)
     delete = _blocking(Operations.delete)
     delete_images = _blocking(Operations.delete_images)
+    delete_original = _blocking(Operations.delete_original)
     events = _blocking_iterator(Operations.events)
     events_page = _blocking(Operations.events_page)
     create_webhook = _blocking(Operations.create_webhook)

@@ -121,6 +121,14 @@ class Images:
         """
         await self._service.delete(image_path(image_id))
 
+    async def delete_original(self, image_id: str) -> Image:
+        """Deletes an image's original for good, and keeps the image with its finished pictures and their links.
+
+        Raises Refused (`original-needed`) unless it has a rendition, all are completed, and it is no watermark in use.
+        Afterwards, whatever needs the original raises Refused (`original-deleted`).
+        """
+        return cast(Image, await self._service.request_json("DELETE", image_path(image_id, "original")))
+
     async def delete_images(
         self, *, tag: str | None = None, key_prefix: str | None = None, forever: bool = False, dry_run: bool = False
     ) -> int:

@@ -163,6 +163,10 @@ export class Client {
     await this.read(pathOf(image), { method: "DELETE" })
   }
 
+  async deleteOriginal(image) {
+    return this.read(`${pathOf(image)}/original`, { method: "DELETE" })
+  }
+
   async deleteImages(wanted = {}) {
     // JSON would leave it out, and more would be deleted than the caller means.
     const empty = ["tag", "keyPrefix"].find((name) => name in wanted && wanted[name] == null)

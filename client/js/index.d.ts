@@ -350,6 +350,11 @@ export class Client {
   /** Deletes for good. */
   delete(image: Id): Promise<void>
   /**
+   * Deletes the original for good, and keeps the image with its finished pictures and their links.
+   * Throws Refused (`original-needed`) unless it has a rendition, all are completed, and it is no watermark in use.
+   */
+  deleteOriginal(image: Id): Promise<Image>
+  /**
    * Puts your images with a tag, or in a folder, into the trash with their earlier versions, and returns their number.
    * `keyPrefix` ends with `/`. `forever` deletes them for good, also from the trash. `dryRun` only counts.
    */

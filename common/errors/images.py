@@ -1,6 +1,7 @@
 """Images and files that aren't there, or whose state doesn't allow a request."""
 
 from datetime import datetime
+from uuid import UUID
 
 from common.errors.base import ImageProcessorError
 
@@ -93,14 +94,19 @@ class AddressUnknown(ImageNotFound):
 
 
 class OriginalDeleted(ImageProcessorError):
-    """A request that needs the original of an image that has only its results left."""
+    """A request that needs the original of an image that has only its results left.
+
+    `mark_id` is set if that image is a watermark of the picture.
+    """
 
     def __init__(
         self,
         detail: str = "This image's original was deleted, so only its finished pictures are left. "
         "Use one of its `renditions`, or upload the same file again under its key.",
+        mark_id: UUID | None = None,
     ) -> None:
         super().__init__(detail)
+        self.mark_id = mark_id
 
 
 class OriginalNeeded(ImageProcessorError):

@@ -85,9 +85,9 @@ async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path |
 async def matches_checksum(ports: Ports, upload: Original) -> bool:
     """Reads the whole original from the store.
 
-    Returns False if it is missing or has other bytes. Raises as `read_object` does.
+    Returns False if it is deleted, missing or has other bytes. Raises as `read_object` does.
     """
-    return await stored_sha256(ports, Bucket.RAW, upload.raw_key) == upload.sha256
+    return upload.has_original and await stored_sha256(ports, Bucket.RAW, upload.raw_key) == upload.sha256
 
 
 async def is_lost(ports: Ports, rendition: Rendition) -> bool:
@@ -186,9 +186,9 @@ def mark_is_gone(mark_id: UUID) -> PictureRefused:
 
 
 async def find_mark(ports: Ports, owner: str | None, mark_id: UUID) -> Upload | None:
-    """Returns one of the owner's images.
+    """Returns one of the owner's images, unless its original is deleted.
 
     With None, any owner will do.
     """
     mark = await ports.images.upload(mark_id)
-    return mark if mark is not None and owner in (None, mark.owner) else None
+    return mark if mark is not None and mark.has_original and owner in (None, mark.owner) else None

@@ -13,7 +13,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.images.image import Upload
 from common.domain.images.key_state import InTrash
 from common.domain.images.list_filter import ListFilter
-from common.errors import BlobNotFound, FileLost, ImageNotFound, TooLarge
+from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginalDeleted, TooLarge
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import WorkLimits
@@ -103,7 +103,7 @@ async def find_archive(
     """Returns the files, oldest first.
 
     Raises ImageNotFound for an id that is unknown or somebody else's, and for an image that was trashed after
-    `trashed_until`, in seconds since 1970.
+    `trashed_until`, in seconds since 1970. Raises OriginalDeleted, because a ZIP must not lack a file unnoticed.
 
     `folder`: what paths are relative to. None means the deepest folder that has all the images.
     """
@@ -121,6 +121,10 @@ async def find_archive(
             upload, created_at = stored[image_id]
             if _trashed_time(upload) > trashed_until:
                 raise ImageNotFound(f"The image {image_id} is in the trash now. Start the download again.")
+            if not upload.has_original:
+                raise OriginalDeleted(
+                    f"The original of {upload.filename} ({image_id}) was deleted. Download the others without it."
+                )
             found.append(_found(upload, created_at))
     return await limits.in_thread(principal.payer, partial(_named, found, folder))
 
@@ -133,7 +137,7 @@ def _trashed_time(upload: Upload) -> float:
 def _found(upload: Upload, created_at: datetime) -> _Found:
     folder = folder_of(upload.own_key)
     trashed_time = _trashed_time(upload)
-    raw_key = None if upload.is_copy else upload.raw_key
+    raw_key = None if upload.is_copy else upload.raw_object.key
     return _Found(
         upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, trashed_time, raw_key
     )
@@ -191,7 +195,7 @@ class ArchiveReader:
                 async for chunk in chunks:
                     digest.update(chunk)
                     yield chunk
-        except ImageNotFound, BlobNotFound, FileLost:
+        except ImageNotFound, BlobNotFound, FileLost, OriginalDeleted:
             raise FileLost(lost) from None
         if digest.hexdigest() != content.sha256:
             raise FileLost(lost)

@@ -63,7 +63,7 @@ from gateway.tickets.check_ticket import count_for_owner
 from gateway.uploads.accept_upload import UploadPolicy, check_upload, count_accepted
 from gateway.uploads.import_image import downloaded
 from gateway.uploads.measure_file import measure_file
-from gateway.uploads.restore_original import restore_original
+from gateway.uploads.restore_original import restore_original, undelete_original
 from gateway.uploads.store_upload import AcceptedUpload, store_upload
 from gateway.uploads.upload_request import UploadRequest
 
@@ -232,10 +232,15 @@ class CloudUploads:
         return await stack.enter_async_context(download)
 
     async def _restore_lost_file(self, request: _AdmittedUpload, previous: Upload, file: ReceivedFile) -> None:
-        """Repairs the previous picture, if the object store has lost its original and `file` has the same bytes."""
-        if previous.sha256 == file.sha256:
-            transfer_slot = self._limits.transfers.slot(request.payer)
-            await restore_original(self._ports, previous, file, self._policy.renditions.stale_after, transfer_slot)
+        """Repairs the previous picture, if its original is lost or deleted and `file` has the same bytes."""
+        if previous.sha256 != file.sha256:
+            return
+        rules = self._policy.renditions
+        transfer_slot = partial(self._limits.transfers.slot, request.payer)
+        if previous.has_original:
+            await restore_original(self._ports, previous, file, rules.stale_after, transfer_slot())
+        elif not request.unsigned_preset:
+            await undelete_original(self._ports, previous, file, rules, self._pictures.principal.actor, transfer_slot)
 
     # ---- Checking
 

@@ -11,12 +11,14 @@ URL may show what the plain URL hides. For example, if `defaults` resize a pictu
 another crop must still hide the same part of the original.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import NamedTuple
 from urllib.parse import urlencode
 
+from common.domain.images.image import KeyedOriginal
 from common.domain.processings.hidden_areas import hidden_areas, hide_the_same
 from common.domain.processings.hidden_detail import with_detail_hidden
 from common.domain.processings.processing import Processing
@@ -24,7 +26,7 @@ from common.domain.sources.source import DefaultPreset, Source
 from common.domain.steps import Hidden, Redact, Step, Text, Watermark
 from common.domain.visibility.hiding import PARTS, hidden_by
 from common.domain.visibility.viewers import Cover, Switch
-from common.errors import InvalidProcessing, SignatureNeeded
+from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 from gateway.dialects import Original, imgix, imgproxy
 from gateway.dialects.canonical import canonical
@@ -35,7 +37,7 @@ from gateway.dialects.imgix.redaction import read_redaction, turns_off
 from gateway.dialects.imgproxy.option_parser import read_options
 from gateway.dialects.imgproxy.options import LEAST_BLUR
 from gateway.dialects.unsigned_sizes import within_sizes
-from gateway.dialects.watermarks import Mark
+from gateway.dialects.watermarks import Mark, locate_mark
 
 _FILTER_PARAMETERS = {"blur": Switch.BLUR, "px": Switch.PX}
 # Protections are read before any picture is known, so their steps are made for this sample.
@@ -191,6 +193,17 @@ def _without_last_areas(steps: Sequence[Step], count: int) -> list[Step]:
 def all_protections(source: Source) -> tuple[Protections, ...]:
     """Returns the protections of the source's `defaults` and of imgproxy's preset `default`, except empty ones."""
     return _all_protections(source.defaults, source.default_preset)
+
+
+def is_default_mark(image: KeyedOriginal, sources: Collection[Source]) -> bool:
+    """Whether a source's settings name the image's path as their watermark."""
+    for source in sources:
+        for mark in (mark for protections in all_protections(source) for mark in protections.marks):
+            with suppress(InvalidParameter):
+                path = locate_mark(mark, source, sources)
+                if (path.source.owner, path.key) == (image.owner, image.key):
+                    return True
+    return False
 
 
 @cache

@@ -117,6 +117,8 @@ async def render_on_worker(
     Raises:
         InvalidProcessing, RateLimited, Unavailable, and what `located_original` does.
     """
+    if content is None:
+        image.check_has_original()  # before the call waits or pays
     marks: list[Viewed] = []
     if steps.marks:
         with limits.paid_by(call.payer):

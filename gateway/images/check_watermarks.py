@@ -8,7 +8,7 @@ from common.domain.processings.cost import MarkSizes
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Watermark
 from common.domain.visibility.viewers import LINK_HOLDER, Viewed, view_of
-from common.errors import FileLost, ImageNotFound, InvalidProcessing
+from common.errors import FileLost, ImageNotFound, InvalidProcessing, OriginalDeleted
 from common.formats import Format
 from common.ports import Ports
 from common.usecases.fetch_file import find_mark
@@ -21,7 +21,7 @@ async def check_marks(
     """Returns the watermarks of these processings, each once.
 
     Raises InvalidProcessing unless each is an image of this owner, or one of `operators_marks`. Somebody else's looks
-    like one that doesn't exist.
+    like one that doesn't exist. Raises OriginalDeleted if one has only its results left.
     A mark that isn't public is refused here, but still serves the jobs that wait, so that none fails because of that.
     """
     marks = []
@@ -33,6 +33,12 @@ async def check_marks(
                 "Upload the mark with the same account, and use the id of that upload."
             )
         _check_public(mark)
+        if not mark.has_original:
+            raise OriginalDeleted(
+                f"watermark:{mark_id}: this image's original was deleted. "
+                "Upload the same file again under its key, or use another mark.",
+                mark_id,
+            )
         marks.append(mark)
     return marks
 
@@ -60,7 +66,7 @@ async def closed_marks(ports: Ports, owner: str, mark_ids: Iterable[UUID]) -> fr
     for mark_id in mark_ids:
         try:
             await check_marks(ports, owner, [parse(f"{Watermark.name}:{mark_id}")])
-        except InvalidProcessing:
+        except InvalidProcessing, OriginalDeleted:
             closed.add(mark_id)
     return frozenset(closed)
 

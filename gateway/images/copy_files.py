@@ -63,7 +63,7 @@ async def located_original(ports: Ports, upload: KeyedOriginal) -> AsyncIterator
     """Yields where an image's file is: in memory while it is being stored, in its folder, or else in the store.
 
     Raises FileLost if the folder's file is gone or has other bytes. Raises OriginFailed if the folder is unavailable,
-    and also at the end of the block if the file has changed meanwhile.
+    and also at the end of the block if the file has changed meanwhile. Raises OriginalDeleted.
     """
     if new := NEW_FILES.get(upload.id):
         yield new.content
@@ -188,6 +188,8 @@ async def is_stored(ports: Ports, upload: Original) -> bool:
 
     Waits if this process is still storing it.
     """
+    if not upload.has_original:
+        return False
     if (new := NEW_FILES.get(upload.id)) and new.storing:
         await asyncio.wait([new.storing])
     try:

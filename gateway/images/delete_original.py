@@ -10,6 +10,7 @@ from common.errors import ImageNotFound, OnHold, OriginalNeeded
 from common.ports import Ports
 from common.usecases.delete_originals import mark_originals_deleted, remove_originals
 from common.usecases.record_action import record_image_action
+from gateway.dialects.protections import is_default_mark
 from gateway.images.get_image import get_current_image
 
 _REFUSALS = {
@@ -27,7 +28,9 @@ async def delete_original(ports: Ports, principal: Principal, image_id: UUID) ->
 
     Raises ImageNotFound if the caller can't see the image, OnHold, OriginalNeeded, and Unavailable.
     """
-    await get_current_image(ports, principal, image_id)
+    image = await get_current_image(ports, principal, image_id)
+    if image.has_original and is_default_mark(image, ports.sources.all()):
+        raise OriginalNeeded(_REFUSALS[Obstacle.WATERMARK])
     deleted = await mark_originals_deleted(ports, [image_id])
     match deleted.skipped.get(image_id):
         case None:

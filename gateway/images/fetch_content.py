@@ -6,8 +6,8 @@ what was lost, so that the caller can have it made again.
 """
 
 import hashlib
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import cast
 from uuid import UUID
@@ -177,6 +177,15 @@ def first_of(image: Image) -> Rendition:
     if image.first is None:
         raise ImageNotFound("The upload asked for no rendition. Fetch its original, or make a rendition with PUT.")
     return image.first
+
+
+@contextmanager
+def deleted_original_as_missing() -> Iterator[None]:
+    """Gives a visitor without a token a 404 in place of OriginalDeleted. No cache keeps it: the file may come back."""
+    try:
+        yield
+    except OriginalDeleted:
+        raise FileLost("There is no picture at this address.") from None
 
 
 def processing_failed(code: FailureCode, detail: str) -> ProcessingFailed:

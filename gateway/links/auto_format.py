@@ -35,6 +35,10 @@ class Choice:
     for_photo: Processing | None
     legacy: Processing | None
 
+    @property
+    def processings(self) -> list[Processing]:
+        return [each for each in (self.legacy, self.for_photo, self.usual) if each is not None]
+
 
 def picture_formats(accept: str, usual: Format, *, with_jxl: bool = False) -> list[Format]:
     """Returns AVIF, WebP and the usual format, as far as the client takes them, the one that it likes best first.
@@ -102,6 +106,13 @@ def link_choices(
     ):
         return (CLEANED,)
     return choices(steps, Shape.of(upload), accept, policy, may_shrink=not names_exact_size(steps))
+
+
+def all_link_choices(steps: Processing, upload: Viewed, policy: RenditionPolicy) -> list[Processing]:
+    """Returns each processing that a link with `format:auto` may show to some client."""
+    offered = (link_choices(steps, upload, accept, policy) for accept in ("*/*", ",".join([*MODERN, "image/png"])))
+    options = [option for each in offered for option in each]
+    return [each for option in options for each in (option.processings if isinstance(option, Choice) else [option])]
 
 
 async def is_photo(ports: Ports, upload: KeyedOriginal) -> bool:

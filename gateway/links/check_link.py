@@ -19,7 +19,8 @@ from common.domain.delivery.link import (
 from common.domain.images.focus_followers import steps_for
 from common.domain.images.image import Image
 from common.domain.processings.focus import check_has_point
-from common.domain.visibility.viewers import LINK_MAKER, Standing, view_of
+from common.domain.processings.processing import Processing
+from common.domain.visibility.viewers import LINK_MAKER, Standing, Viewed, view_of
 from common.errors import ImageNotFound, InvalidLink
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
@@ -34,6 +35,7 @@ from gateway.images.check_page_areas import check_sent_areas
 from gateway.images.check_watermarks import keep_marks
 from gateway.images.copy_files import keep_original
 from gateway.images.get_image import image_id_of
+from gateway.links.auto_format import all_link_choices
 
 
 def steps_of_link(image: Image, processing: str) -> str:
@@ -56,14 +58,19 @@ async def check_link(
 ) -> None:
     """Checks that a link's picture can be made.
 
-    Raises InvalidProcessing if the picture can't be made, and ImageNotFound.
+    Raises InvalidProcessing if the picture can't be made, OriginalDeleted, and ImageNotFound.
 
     `processing`: what `steps_of_link` returns. `is_preset`: the caller has asked for it by a preset's name.
 
-    A stored picture needs no watermark any more, so it can still be linked after that was deleted.
+    A stored picture needs no watermark or original any more, so it can still be linked after those were deleted.
     """
     view_of(LINK_MAKER, Standing.for_owner(image))
     steps, picks_format = parse_link_steps(processing)
+    if not image.has_original:
+        with limits.paid_by(caller.payer):
+            if await _is_made(ports, policy, image, steps, picks_format=picks_format):
+                return
+    image.check_has_original()
     if not is_preset:
         await check_sent_areas(ports, limits, caller.payer, steps, image)
     steps = processing_to_check(steps, picks_format=picks_format)
@@ -82,6 +89,19 @@ async def check_link(
             await keep_original(ports, image)
             if not await ports.keys.mark_linked(image.id):
                 raise ImageNotFound
+
+
+async def _is_made(
+    ports: Ports, policy: RenditionPolicy, image: Image, steps: Processing, *, picks_format: bool
+) -> bool:
+    """Whether the link's picture is finished, in at least one of its formats."""
+    candidates = all_link_choices(steps, Viewed.for_owner(image), policy) if picks_format else [steps]
+    candidates += [shrink_unless_exact(each, image, policy) for each in candidates]
+    for processing in dict.fromkeys(each.canonical for each in candidates):
+        rendition = await ports.renditions.rendition(image.id, processing)
+        if rendition and rendition.result:
+            return True
+    return False
 
 
 @lru_cache(maxsize=512)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image
-from common.errors import ImageNotFound, InvalidProcessing, TooLarge
+from common.errors import ImageNotFound, InvalidProcessing, OriginalDeleted, TooLarge
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import RenditionPolicy
@@ -42,7 +42,7 @@ async def check_links(
         try:
             steps = steps_of_link(image, processing)
             await check_link(ports, limits, policy, caller, image, steps, is_preset=is_preset)
-        except InvalidProcessing, ImageNotFound, TooLarge:
+        except InvalidProcessing, ImageNotFound, OriginalDeleted, TooLarge:
             checked.append(CheckedImage(image, steps=None))
         else:
             checked.append(CheckedImage(image, steps))

@@ -26,7 +26,15 @@ from common.domain.processings.processing import Processing, parse
 from common.domain.sources.variant import SMALL_BYTES
 from common.domain.steps.plugin import AbsentStep
 from common.domain.visibility.viewers import PRIVATE_LINK_HOLDER, Standing, View, Viewed, Viewer, view_of
-from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, TooManyRenditions, Unreadable
+from common.errors import (
+    BlobNotFound,
+    ImageNotFound,
+    InvalidProcessing,
+    OriginalDeleted,
+    QuotaExceeded,
+    TooManyRenditions,
+    Unreadable,
+)
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.status_cache import CACHED_SECONDS
@@ -37,6 +45,7 @@ from common.usecases.read_object import read_object
 from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition, shrink_unless_exact
 from gateway.images.copy_files import keep_original
+from gateway.images.fetch_content import deleted_original_as_missing
 from gateway.links.auto_format import Choice, is_photo, link_choices
 from gateway.links.retry_picture import retry_picture
 
@@ -116,7 +125,8 @@ class LinkedPictures:
         """
         if link.expires_at:
             seconds_left(link.expires_at)
-        return await self._find(client, link, viewer)
+        with deleted_original_as_missing():
+            return await self._find(client, link, viewer)
 
     def view(self, viewer: Viewer, picture: LinkedPicture) -> View:
         """Returns what the viewer gets of the picture now. Raises ImageNotFound."""
@@ -135,10 +145,10 @@ class LinkedPictures:
                 upload = await waiting.wait_for(self._upload_queries, link.image_id)
         view_of(viewer, upload.standing)
         options = link_choices(link.steps, upload, client.accept, self._policy)
-        *better, last = options if link.steps.marks else options[:1]
-        # Once a watermark is deleted, no new format can be made. But the client may accept one that is stored.
+        *better, last = options if link.steps.marks or not upload.has_original else options[:1]
+        # Once a watermark or the original is deleted, no new format can be made. The client may accept a stored one.
         for option in better:
-            with suppress(InvalidProcessing):
+            with suppress(InvalidProcessing, OriginalDeleted):
                 picture = await self._final_picture(client, viewer, (link.image_id, option))
                 if not _lacked_file(picture.rendition):
                     return picture
@@ -261,6 +271,7 @@ class LinkedPictures:
 
     def _new_job(self, upload: Viewed, steps: Processing) -> Job:
         _check_anybody_may_see(upload.standing.during(self._limits.erasing, upload.owner))
+        upload.check_has_original()
         if any(isinstance(step, AbsentStep) for step in steps.steps):
             parse(steps.canonical)  # raises the error that names the unknown step
         self._ports.blobs.check_free_space()  # the visitor would otherwise wait for a picture that can't be stored
@@ -327,6 +338,8 @@ class LinkedPictures:
         if choice.for_photo is None:
             return choice.usual
         upload = await self._upload(image_id)
+        if not upload.has_original:  # only a stored picture can tell
+            return choice.for_photo if await self._linked(image_id, choice.for_photo) else choice.usual
         async with self._limits.transfers.slot(Payer(upload.owner, Party.VISITORS)):
             return choice.for_photo if await is_photo(self._ports, upload) else choice.usual
 

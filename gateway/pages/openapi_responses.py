@@ -22,7 +22,6 @@ OWN = {
     "patch_image": "precondition-failed key-taken would-uncover hidden-file on-hold account-erasing",
     "refuse_hidden_file": "not-found",
     "allow_hidden_file": "not-found",
-    "read_original": "original-deleted",
     "delete_original": "original-needed on-hold",
     "delete_image": "precondition-failed on-hold",
     "issue_ticket": _ONE_MORE,
@@ -58,6 +57,23 @@ OWN = {
     "read_events": "events-expired",
     "create_webhook": "quota-exceeded",
 }
+NEEDING_ORIGINAL = (
+    "read_original",
+    "patch_image",
+    "make_rendition",
+    "make_link",
+    "check_processing",
+    "preview_image",
+    "issue_archive",
+    "read_archive",
+    # These may name a watermark.
+    "upload_image",
+    "issue_ticket",
+    "upload_by_ticket",
+    "announce_upload",
+    "complete_upload",
+    "retry_one_image",
+)
 WITH_LOCATION = ("upload_image", "upload_by_ticket", "complete_upload", "create_webhook")
 WAITING = (
     "read_image",
@@ -147,6 +163,8 @@ def _problems(method: str, path: str, operation: Json) -> Iterator[str]:
         yield "range-not-satisfiable"
     if (method, path) == ("post", "/api/v1/images"):
         yield "import-failed"
+    if operation["operationId"] in NEEDING_ORIGINAL:
+        yield "original-deleted"
     yield from OWN.get(operation["operationId"], "").split()
 
 

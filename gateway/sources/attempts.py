@@ -53,7 +53,7 @@ class Attempt:
 
     def advance(self, error: Exception) -> None:
         """Turns this into the next attempt. Raises the visitor's error if there is none."""
-        if isinstance(error, errors.FileLost | errors.FileWithheld):
+        if isinstance(error, errors.FileLost | errors.FileWithheld | errors.OriginalDeleted):
             self.is_cacheable = False
         if isinstance(error, errors.NotYetPublic):
             self.missing_until = earliest(self.missing_until, error.public_from)
@@ -63,7 +63,7 @@ class Attempt:
         elif isinstance(error, errors.VariantLost) and not self._has_lost_variant:
             self._has_lost_variant = True
             self._start()
-        elif isinstance(error, errors.ImageNotFound):
+        elif isinstance(error, errors.ImageNotFound | errors.OriginalDeleted):
             self._fall_back(error)
         elif isinstance(error, errors.UnsupportedMedia | errors.TooLarge):
             raise with_advice_on_files(self.url.source_path, error) from None
@@ -77,7 +77,7 @@ class Attempt:
         self.missing_until = None
         self._turn_to(self.url, self.url.source_path, self.url.version)
 
-    def _fall_back(self, error: errors.ImageNotFound) -> None:
+    def _fall_back(self, error: errors.ImageNotFound | errors.OriginalDeleted) -> None:
         """Turns to the URL's fallback, and after that to the source's. Raises the error if neither is left."""
         url = self.url
         if url.fallback and not self.is_missing:
@@ -85,7 +85,7 @@ class Attempt:
         elif url.source.fallback is not None and not self.is_fallback:
             self.is_fallback = True
             self._turn_to(url, SourcePath(url.source, url.source.fallback))
-        elif self.missing_until:
+        elif self.missing_until and isinstance(error, errors.ImageNotFound):
             raise errors.NotYetPublic(error.detail, self.missing_until)
         else:
             raise error

@@ -52,12 +52,12 @@ async def choose_processing(
         accept = ""  # The header has no effect then, so let all clients share an entry in the cache of `_candidates`.
 
     original = Original.of(upload, orientation)
+    shape = Shape.of(upload)
     chosen = []
-    for candidate in _candidates(request.for_any_file, original, Shape.of(upload), marks, accept, policy):
-        processing = candidate if isinstance(candidate, Processing) else await _resolve_choice(candidate, facts, upload)
-        if request.options.lossless_webp:
-            processing = _lossless_if_webp(processing, upload, policy)
-        chosen.append(processing)
+    for candidate in _candidates(request.for_any_file, original, shape, marks, accept, policy, upload.has_original):
+        chosen += [candidate] if isinstance(candidate, Processing) else await _resolve_choice(candidate, facts, upload)
+    if request.options.lossless_webp:
+        return [_lossless_if_webp(processing, upload, policy) for processing in chosen]
     return chosen
 
 
@@ -110,11 +110,16 @@ def _is_format_allowed(kind: Format, request: ParsedRequest, accept: str) -> boo
     return best_match(media_ranges(accept), kind) > 0
 
 
-async def _resolve_choice(choice: Choice, facts: FileFacts, upload: Viewed) -> Processing:
-    """Returns the choice's processing for this file. The file is read only if that matters."""
+async def _resolve_choice(choice: Choice, facts: FileFacts, upload: Viewed) -> list[Processing]:
+    """Returns the choice's processing for this file. The file is read only if that matters.
+
+    Without the file, it returns both, because either may be stored.
+    """
+    if not upload.has_original:
+        return choice.processings
     if choice.for_photo and await facts.is_photo(upload):
-        return choice.for_photo
-    return choice.usual
+        return [choice.for_photo]
+    return [choice.usual]
 
 
 def _lossless_if_webp(processing: Processing, upload: Viewed, policy: RenditionPolicy) -> Processing:
@@ -133,6 +138,7 @@ def _candidates(
     marks: tuple[Viewed, ...],
     accept: str,
     policy: RenditionPolicy,
+    has_file: bool,
 ) -> Sequence[Processing | Choice]:
     """Returns what may serve the request, the best first. A Choice depends on whether the file is a photo.
 
@@ -141,9 +147,12 @@ def _candidates(
     if request.options.auto_formats:
         processing = request.processing(original, marks)
         offered = request.options.auto_formats
-        return _in_accepted_formats(
+        candidates = _in_accepted_formats(
             processing, original, shape, offered, accept, policy, may_shrink=request.may_shrink(original)
         )
+        # Usually only the best format is needed. But once a watermark or the original is deleted, no new variant can
+        # be rendered, while a variant in another format may still be stored.
+        return candidates if processing.marks or not has_file else candidates[:1]
     processing = possible_processing(request, original, shape, policy, marks)
     if original.kind in MODERN:
         # Not every browser shows a modern format, so the URL may mean a JPEG if the file is a photo. Reading the file
@@ -182,10 +191,6 @@ def _in_accepted_formats(
         offered = offered | {Format.JXL}
         policy = replace(policy, auto_jxl=True)
     candidates = choices(processing, shape, _without_unoffered(accept, offered), policy, may_shrink=may_shrink)
-    # Usually only the best format is needed. A picture with watermarks keeps the other formats as fallbacks: once a
-    # watermark is deleted, no new variant can be rendered, but a variant in another format may still be stored.
-    if not processing.marks:
-        candidates = candidates[:1]
     upright = replace(original, orientation=1)
     return [_canonical_candidate(candidate, upright) for candidate in candidates]
 

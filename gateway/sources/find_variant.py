@@ -23,7 +23,7 @@ from common.domain.processings.processing import Processing
 from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.domain.sources.variant import Variant, VariantId
 from common.domain.visibility.viewers import Viewed
-from common.errors import InvalidProcessing, RenderFailed, Unavailable
+from common.errors import InvalidProcessing, OriginalDeleted, RenderFailed, Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_HANDOVERS, SOURCE_RENDER_SECONDS, log, stage
 from common.ports import Ports
@@ -134,8 +134,8 @@ class Variants:
         Raises what `find` does.
         """
         for request in choices[:-1]:
-            # If a watermark was deleted, this variant can't be rendered, but a later choice may still be stored.
-            with suppress(InvalidProcessing):
+            # Without a watermark or the original, this variant can't be rendered, but a later choice may be stored.
+            with suppress(InvalidProcessing, OriginalDeleted):
                 return await self.find(client, request)
         return await self.find(client, choices[-1])
 

@@ -269,10 +269,12 @@ async def _copies_by_query(ports: Ports, target: Target) -> list[Upload]:
 
 
 async def _purge_image(ports: Ports, image: Upload) -> None:
-    """Marks a copy as purged, tells the other gateways, and deletes the image's variants."""
+    """Marks a copy as purged, tells the other gateways, and deletes the variants that can be made again."""
     if image.copy:
         await ports.paths.mark_purged(image.id, image.copy.purged(datetime.now(UTC)))
     await notify(ports, image.id)
+    if not image.has_original:
+        return
     variants = await ports.variants.of_image(image.id)
     await overlap(lambda each: ports.blobs.delete(Bucket.PROCESSED, each.key), variants)
     await ports.variants.remove(variants)

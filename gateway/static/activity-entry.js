@@ -23,6 +23,7 @@ const ACTIONS = {
   "image.release": ["Ended the hold of the picture "],
   "image.takedown": ["Took the picture ", " down"],
   "original.delete": ["Deleted the original of the picture "],
+  "original.restore": ["Uploaded the original of the picture ", " again"],
   "file.refuse": ["Blocked the file of the picture "],
   "file.allow": ["Allowed the file of the picture ", " again"],
   "key.add": ["Made the API key "],

@@ -43,5 +43,5 @@ onShow(async (/** @type {Image} */ image, /** @type {boolean} */ isNew) => {
   if (isNew) place.replaceChildren()
   // If this fails, the service still refuses what it doesn't allow.
   const { presetsOnly } = await allowed().catch(() => ({ presetsOnly: false }))
-  opener.hidden = presetsOnly || image.trashed
+  opener.hidden = presetsOnly || image.trashed || Boolean(image.original_deleted_at)
 })

@@ -42,8 +42,8 @@ async function remake(image, name) {
  * @param {string} name
  */
 export function remakeButton(name) {
-  const { renditions, trashed } = storedImage()
-  if (!renditions[name].result || trashed || user().isReader) return false
+  const { renditions, trashed, original_deleted_at } = storedImage()
+  if (!renditions[name].result || trashed || original_deleted_at || user().isReader) return false
   const properties = { type: "button", className: "plain remake", value: name, title: "Make again", ariaLabel: `Make again: ${name}` }
   const control = make("button", properties, icon("again"))
   control.onclick = () => control.ariaDisabled === "true" || remake(storedImage(), name)

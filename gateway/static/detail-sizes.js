@@ -31,7 +31,7 @@ const listeners = []
 // `listener` gets the name of the size that is shown beside the original, or null.
 export const onCompare = (listener) => listeners.push(listener)
 
-const comparable = () => allResults(image).filter(isShownByBrowsers).sort((a, b) => b.width - a.width)
+const comparable = () => (image.original_deleted_at ? [] : allResults(image)).filter(isShownByBrowsers).sort((a, b) => b.width - a.width)
 const about = ({ width, height, content_type, size_bytes }) => `${width} × ${height} · ${format(content_type)} · ${bytes(size_bytes)}`
 
 export function compare(name) {
@@ -106,7 +106,7 @@ function line([name, { status, processing, error, result }]) {
   const text = make("span", {}, result ? about(result) : (error?.detail ?? progress(status)))
   const onclick = () => compare(compared === name ? null : name)
   const properties = { type: "button", value: name, onclick, title: "Compare with the original", "aria-pressed": false }
-  const pick = make("button", { ...properties, disabled: !result || !isShownByBrowsers(result) }, make("b", {}, name), text, make("code", {}, processing), make("small"))
+  const pick = make("button", { ...properties, disabled: !result || !isShownByBrowsers(result) || Boolean(image.original_deleted_at) }, make("b", {}, name), text, make("code", {}, processing), make("small"))
   const download = result && downloader({ name, ...result })
   const retry = error && mayRetry(error) && button("Try again", () => ask(name, processing).catch(sayError))
   const deleting = { type: "button", className: "plain changes", title: "Delete", ariaLabel: `Delete the size ${name}` }

@@ -143,6 +143,7 @@ onShow(({ filename, content_type, size_bytes, trashed }) => {
   find("detail-size").textContent = `${extent(image)} · ${format(content_type)} · ${bytes(size_bytes)} · ${when(image)}`
   if (user().isAdmin) find("detail-size").prepend("Owner: ", nameTag(image.owner), " · ")
   find("detail-delete").hidden = image.is_copy
+  find("download-original").hidden = Boolean(image.original_deleted_at)
   find("detail-activity").href = activityAddress({ target: image.id })
   showState()
   showFacts(storedImage())
@@ -155,7 +156,8 @@ function showState() {
   const waiting = !delay && !isFinal(image) && `Its sizes are being made.${user().isReader ? "" : " You can describe it meanwhile."}`
   const earlier = isEarlier(image) && "This picture was replaced. Its links work until you delete it."
   const notPublic = whyNotPublic(image) && `${whyNotPublic(image)}. Its links and paths show nothing now.`
-  const text = [error?.detail, advice, delayed, waiting, notPublic, earlier, whyNotReplaced(image)].filter(Boolean).join(" ")
+  const onlySizes = image.original_deleted_at && "Its original was deleted. Its sizes stay, but no new size can be made."
+  const text = [error?.detail, advice, delayed, waiting, notPublic, earlier, onlySizes, whyNotReplaced(image)].filter(Boolean).join(" ")
   const box = find("detail-state")
   if (box.dataset.shown === id + text) return
   box.dataset.shown = id + text

@@ -7,6 +7,7 @@ can't change an image, or bring a deleted one back.
 from collections.abc import AsyncIterable, AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from uuid import UUID
 
@@ -37,7 +38,7 @@ from gateway.images.get_image import get_image
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import upload_slot, valid_ticket
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, receive_file
-from gateway.uploads.restore_original import restore_original
+from gateway.uploads.restore_original import asks_for_original, restore_original, undelete_original
 from gateway.uploads.upload_request import StoredFile, UploadRequest
 from gateway.watch_erasures import admit_writer
 
@@ -63,7 +64,8 @@ async def complete_direct_upload(
     """
     ticket = await _find(ports, limits, caller, upload_id)
     if ticket.is_used_up:
-        return await _complete_again(ports, limits, policy, ticket, await _image_of(ports, limits, caller, ticket))
+        image = await _image_of(ports, limits, caller, ticket)
+        return await _complete_again(ports, limits, policy, ticket, image, caller.actor)
     try:
         image = await _accept(ports, limits, policy, ticket, idempotency_key, request_id, caller.actor)
     except UnsupportedMedia, TooLarge, InvalidProcessing:
@@ -72,7 +74,10 @@ async def complete_direct_upload(
     except (BlobNotFound, TicketExpired, QuotaExceeded) as error:
         # Another request may have completed it meanwhile.
         if (ticket := await _find(ports, limits, caller, upload_id)).is_used_up:
-            return await _image_of(ports, limits, caller, ticket)
+            image = await _image_of(ports, limits, caller, ticket)
+            if isinstance(error, QuotaExceeded) and not image.has_original:
+                raise  # the ticket was used for the image whose original has no room
+            return image
         if isinstance(error, BlobNotFound):
             raise NotUploaded("The file isn't there. Send it to upload.url, and then complete the upload.") from None
         raise
@@ -100,14 +105,18 @@ async def _image_of(ports: Ports, limits: WorkLimits, caller: Principal, ticket:
 
 
 async def _complete_again(
-    ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, image: Image
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, image: Image, actor: Actor
 ) -> Image:
     """If the incoming file is still there, an earlier request may have ended before it had restored the original."""
     with suppress(BlobNotFound, TooLarge):
         async with _fetched(ports, limits, policy, ticket, None) as file:
             if file.sha256 == image.sha256:
-                transfer_slot = limits.transfers.slot(Payer(ticket.owner))
-                restored = await restore_original(ports, image, file, policy.renditions.stale_after, transfer_slot)
+                transfer_slot = partial(limits.transfers.slot, Payer(ticket.owner))
+                rules = policy.renditions
+                if asks_for_original(stored_options(ticket), image):
+                    restored = await undelete_original(ports, image, file, rules, actor, transfer_slot)
+                else:
+                    restored = await restore_original(ports, image, file, rules.stale_after, transfer_slot())
                 image = restored or image
         await _remove_incoming(ports, limits, ticket)
     return image

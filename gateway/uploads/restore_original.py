@@ -1,24 +1,73 @@
-"""Bring back a missing or damaged original, when its file is uploaded again."""
+"""Bring back a missing, damaged or deleted original, when its file is uploaded again."""
 
+from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from datetime import timedelta
 from uuid import UUID
 
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import Actor
 from common.domain.images.image import Image, Upload
 from common.domain.images.rendition import FailureCode
 from common.domain.images.set_aside import hash_owner
+from common.domain.images.upload_options import UploadOptions
 from common.domain.steps import Watermark
-from common.errors import Unreadable
+from common.errors import QuotaExceeded, Unreadable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import ReceivedFile
-from common.usecases.announce import notify
+from common.usecases.announce import announce_images, notify
+from common.usecases.delete_originals import remove_stray_original
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.finish_deletion import is_deleted
 from common.usecases.publish_job import publish
+from common.usecases.record_action import record_image_action
 from common.usecases.retry_jobs import MAX_JOBS, retry_jobs
+from gateway.images.add_rendition import RenditionPolicy
 from gateway.uploads.upload_request import StoredFile
+
+
+def asks_for_original(options: UploadOptions, image: Upload) -> bool:
+    """Whether an upload of the image's own file undoes the deletion of that original.
+
+    It must name the image's key, and must not respect the trash, as a repeated import does.
+    """
+    return not (image.has_original or options.respects_trash) and options.key is not None and options.key == image.key
+
+
+async def undelete_original(
+    ports: Ports,
+    image: Upload,
+    file: ReceivedFile | StoredFile,
+    policy: RenditionPolicy,
+    actor: Actor | None,
+    transfer_slot: Callable[[], AbstractAsyncContextManager[None]],
+) -> Image | None:
+    """Stores a deleted original again. Returns the image as it is then, or None if it is gone.
+
+    `file` must have the image's checksum. Raises QuotaExceeded, and Unavailable, also while the deletion of the old
+    object is unfinished. It is then safe to repeat, and the sweep removes what it has left.
+    """
+    async with transfer_slot():
+        await write_original(ports, image, file)
+    quota = await ports.quotas.quota_of(image.owner, policy.max_stored_bytes)
+    try:
+        restored = await ports.originals.restore_original(image.id, quota)
+    except QuotaExceeded:
+        await remove_stray_original(ports, image.id)
+        raise
+    if restored:
+        if actor:
+            await record_image_action(ports, actor, Action.ORIGINAL_RESTORE, restored)
+        await announce_images(ports, [restored])
+
+    current = restored or await ports.images.get(image.id)
+    if current is None:
+        await _remove_if_deleted(ports, image)
+        return None
+    # A deletion may have ended between the two steps above, and have taken the new object.
+    return await restore_original(ports, current, file, policy.stale_after, transfer_slot()) or current
 
 
 async def restore_original(
@@ -31,16 +80,15 @@ async def restore_original(
     """Stores the file again unless the original is whole, and queues the renditions that failed without it.
 
     `file` must have the image's checksum. Returns the changed image, or None if nothing needed repair or it is deleted.
-    Raises Unavailable, and is then safe to repeat.
+    It leaves a deleted original alone. Raises Unavailable, and is then safe to repeat.
     """
+    if not image.has_original:
+        return None
     async with transfer_slot:
         was_lost = await _is_lost(ports, image)
         if was_lost:
             await write_original(ports, image, file)
-            # The image may have been deleted meanwhile. A deletion marks the row before it removes the object, so
-            # either the deletion removes the new file, or this check sees the mark.
-            if await is_deleted(ports, image.id):
-                await ports.blobs.delete(Bucket.RAW, image.raw_key)
+            if await _remove_if_deleted(ports, image):
                 return None
             log.warning("original restored", image_id=str(image.id))
 
@@ -68,6 +116,18 @@ async def write_original(
         await ports.blobs.put(
             Bucket.RAW, upload.raw_key, file.content, upload.content_type, durable=durable, owner_hash=owner_hash
         )
+
+
+async def _remove_if_deleted(ports: Ports, image: Upload) -> bool:
+    """Removes a file that was written just now, if its image or its original has been deleted meanwhile.
+
+    A deletion marks the row before it removes the object. So it removes the new file, or this check sees the mark.
+    """
+    if await is_deleted(ports, image.id):
+        await ports.blobs.delete(Bucket.RAW, image.raw_key)
+        return True
+    current = await ports.images.upload(image.id)
+    return current is not None and not current.has_original and await remove_stray_original(ports, image.id)
 
 
 async def _is_lost(ports: Ports, image: Upload) -> bool:

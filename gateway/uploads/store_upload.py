@@ -12,6 +12,7 @@ import hashlib
 import json
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.added_image import AddedImage
@@ -29,7 +30,7 @@ from common.usecases.announce import announce_images
 from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.record_action import record_replacement
 from gateway.images.add_rendition import RenditionPolicy
-from gateway.uploads.restore_original import restore_original, write_original
+from gateway.uploads.restore_original import asks_for_original, restore_original, undelete_original, write_original
 from gateway.uploads.upload_request import StoredFile, UploadRequest
 
 # Longer than the database can go on executing a statement whose caller has given up.
@@ -162,15 +163,18 @@ async def _record_if_replacement(ports: Ports, request: UploadRequest, image: Im
 async def _use_earlier_image(
     ports: Ports, limits: WorkLimits, rules: RenditionPolicy, request: UploadRequest, *, repeat: Image, earlier: Image
 ) -> Image:
-    """Discards a repeated upload, but uses its file if the earlier image has lost its own."""
+    """Discards a repeated upload, but uses its file if the earlier image has lost or deleted its own."""
     REPLAYED.inc()
     await asyncio.shield(remove_object(ports, repeat))
 
     if repeat.is_copy:
         # The image that has this key may be another file, so this upload can't restore it.
         return earlier
-    transfer_slot = limits.transfers.slot(request.payer)
-    restored = await restore_original(ports, earlier, request.file, rules.stale_after, transfer_slot)
+    transfer_slot = partial(limits.transfers.slot, request.payer)
+    if asks_for_original(request.options, earlier):
+        restored = await undelete_original(ports, earlier, request.file, rules, request.actor, transfer_slot)
+    else:
+        restored = await restore_original(ports, earlier, request.file, rules.stale_after, transfer_slot())
     return restored or earlier
 
 

@@ -3,18 +3,25 @@
 import asyncio
 import random
 from contextlib import suppress
+from datetime import timedelta
 from unittest.mock import patch
 
 import pytest
+from sqlalchemy import insert
+from sqlalchemy.exc import DBAPIError
 
+from common.adapters.sql.images.tables import RETIRED_RESULTS
 from common.domain.ids import uuid7
 from common.domain.images.original_deletion import Obstacle
-from common.errors import OriginalDeleted, Unavailable
+from common.errors import ImageProcessorError, OriginalDeleted, Unavailable
 from common.ports.blob_store import Bucket
 from common.usecases.delete_originals import mark_originals_deleted, remove_originals
 from common.usecases.finish_deletion import finish_due_deletions
-from tests.support.api.gateway import ALICE, BOB, ORIGINAL, PICTURE, RESULT, slug, unavailable
+from gateway.images.delete_image import delete_rendition
+from gateway.images.remake_rendition import free_rendition
+from tests.support.api.gateway import ADMIN, ALICE, BOB, ORIGINAL, PICTURE, RESULT, slug, unavailable
 from tests.support.worlds.shelf import A, B, C, Shelf
+from tests.support.worlds.world import RENDITIONS
 
 RENDITION = "/api/v1/images/{}/renditions/small"
 
@@ -37,7 +44,7 @@ async def test_the_results_stay_and_the_quota_is_freed(world):
     assert await stored_bytes(world) == len(PICTURE) + len(RESULT)
     assert slug(await delete(world, image_id, BOB)) == (404, "not-found")
 
-    deleted = await delete(world, image_id)
+    deleted = await delete(world, image_id, ADMIN)
 
     assert deleted.json()["original_deleted_at"] is not None
     assert (await delete(world, image_id)).json() == deleted.json()
@@ -109,3 +116,55 @@ async def test_no_job_outlives_the_original(shelf, seed):
 
     has_job = any(row.job.state for row in await shelf.images.scan(None, 100))
     assert has_job == (await shelf.images.get(image.id)).has_original
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_in_any_order_no_only_copy_is_freed_and_the_quota_equals_what_is_stored(shelf, seed):
+    chance = random.Random(seed)
+    image = await shelf.stored()
+
+    async def delete_original():
+        await remove_originals(shelf.ports, await mark_originals_deleted(shelf.ports, [image.id]))
+
+    async def ask(request):
+        await asyncio.sleep(chance.random() / 200)
+        with suppress(ImageProcessorError):
+            await request()
+
+    def steps():
+        return f"resize:{chance.randrange(2, 6)}0"
+
+    requests = [
+        lambda: shelf.add(image, chance.choice([None, B, C]), steps()),
+        lambda: shelf.remake(image, chance.choice([A, B]), steps()),
+        lambda: delete_rendition(shelf.ports, image.id, chance.choice([B, C]), RENDITIONS),
+        lambda: free_rendition(shelf.ports, image, chance.choice([B, C]), RENDITIONS),
+    ]
+    only_copies = {}
+    for turn in range(8):
+        chosen = chance.choices(requests, k=2) + chance.choices([delete_original], k=turn % 2)
+        await asyncio.gather(*map(ask, chosen))
+        await shelf.drain()
+        if turn == 3:
+            await delete_original()
+
+        pictures = await shelf.pictures()
+        assert only_copies.items() <= pictures.items()
+        has_original = (await shelf.images.get(image.id)).has_original
+        only_copies = {} if has_original else pictures
+        stored = sum(len(shelf.results()[key]) for key in pictures) + has_original * image.size_bytes
+        assert (await shelf.images.usage(image.owner)).stored_bytes == stored
+    assert only_copies
+
+
+async def test_an_earlier_release_cannot_retire_a_result_without_its_original(shelf):
+    image = await shelf.stored()
+    [deleted] = (await mark_originals_deleted(shelf.ports, [image.id])).images
+
+    def retiring(seconds):
+        at = deleted.original_deleted_at + timedelta(seconds=seconds)
+        return insert(RETIRED_RESULTS).values(key=f"{image.id}/{seconds}", image_id=image.id, retired_at=at)
+
+    await shelf.images.execute(retiring(-1))  # as `transfer` copies it
+    with pytest.raises((DBAPIError, Unavailable), match="results must stay"):
+        await shelf.images.execute(retiring(1))

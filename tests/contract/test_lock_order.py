@@ -130,6 +130,7 @@ def changes_of(images, rows):
         "lend placeholders": lambda: images.lend_placeholders(placeholders),
         "record captions": lambda: images.record_embedded(dict.fromkeys(placeholders, Embedded(title="A"))),
         "request readings": request_readings,
+        "delete originals": lambda: images.delete_originals(list(placeholders)),
         "claim": claim_image,
         "complete a replacement": lambda: images.complete(rows.running.id, rows.running.fence, RESULT),
         "fail a replacement": lambda: images.fail(rows.running.id, rows.running.fence, FAILURE, HOUR),

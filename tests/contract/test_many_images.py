@@ -22,6 +22,7 @@ from common.domain.processings.processing import parse
 from common.errors import Archived, PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS
+from common.usecases.delete_originals import mark_originals_deleted, remove_originals
 from gateway.images.add_rendition import add_named_rendition, add_rendition, further_rendition
 from gateway.images.delete_image import delete_image
 from gateway.images.remake_rendition import remake_rendition
@@ -330,3 +331,18 @@ async def test_update_shows_why_the_workers_postpone_its_pictures(world, monkeyp
         await world.beside_worker(told.wait())
 
     assert not report.failed
+
+
+async def test_images_without_their_originals_are_skipped_and_not_damaged(world):
+    image = await world.stored()
+    await remove_originals(world.ports, await mark_originals_deleted(world.ports, [image.id]))
+
+    assert await world.apply(UPDATE) == (0, 0, 1, 0)
+    assert await world.apply(RemakeAll("thumb", datetime.now(UTC), RENDITIONS)) == (0, 0, 1, 0)
+    [totals] = [each async for each in add_to_all(world.ports, "new", parse(NEW), RENDITIONS, ALL)]
+    assert (totals.added, totals.refused, totals.skipped) == (0, 0, 1)
+    assert await world.verify(repairs=True) == (0, 0)
+
+    await world.ports.blobs.delete(Bucket.PROCESSED, image.result.key)
+    assert await world.verify(repairs=True) == (0, 1)
+    assert "Its original was deleted" in "".join(world.lines)

@@ -13,6 +13,7 @@ from common.errors import (
     BlobNotFound,
     Full,
     InvalidProcessing,
+    OriginalDeleted,
     PassedOn,
     PictureRefused,
     RemakePending,
@@ -102,6 +103,8 @@ def outcome_of(error: BaseException) -> Outcome:
             return Fail(failure, lacks_file=isinstance(error.__cause__, BlobNotFound))
         case BlobNotFound():
             return Fail(Failure(code=FailureCode.SOURCE_MISSING, detail=_FILE_IS_GONE), lacks_file=True)
+        case OriginalDeleted():  # an earlier release has queued the job
+            return Fail(Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail))
         case RenderInterrupted():
             return _retry_after_interruption(error)
         case PassedOn():

@@ -89,7 +89,9 @@ class JobRunner:
     async def _process_image(self, claim: Claim, message: JobMessage | None, completions: Completions) -> None:
         try:
             with _logging_about(claim.job, message):
-                shared = self._documents.using(claim.job.original.raw_object) if claim.job.is_of_document else None
+                original = claim.job.original
+                is_shared = claim.job.is_of_document and original.has_original
+                shared = self._documents.using(original.raw_object) if is_shared else None
                 files = SourceFiles(self._ports, self._marks, shared)
                 image = ClaimedImage(self._ports, self._policy, self._claimer.held, claim, files)
                 async with image.holding():

@@ -22,14 +22,16 @@ async def are_originals_lost(ports: Ports) -> bool:
     Later uploads don't hide the loss. Raises Unavailable.
     """
     rows = await ports.upkeep.scan(None, ROWS)
-    uploads = [row.original for row in rows if row.is_image and not row.original.is_copy][:SAMPLE]
+    files = [row.original for row in rows if row.is_image]
+    uploads = [file for file in files if file.has_original and not file.is_copy][:SAMPLE]
     is_lost = False
     for upload in uploads:
         try:
             with suppress(Archived, StoreFault):
                 await ports.blobs.head(Bucket.RAW, upload.raw_key, 1)
         except BlobNotFound:
-            is_lost = is_lost or await ports.images.upload(upload.id) is not None  # it may be deleted
+            current = await ports.images.upload(upload.id)  # it may be deleted by now
+            is_lost = is_lost or (current is not None and current.has_original)
         else:
             return False
     return is_lost

@@ -9,7 +9,7 @@ from pathlib import Path
 from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
 from common.domain.images.image import Original
 from common.domain.jobs.job import Lane
-from common.errors import Archived, BlobNotFound, RenderFailed, TryLater, Unreadable
+from common.errors import Archived, BlobNotFound, OriginalDeleted, RenderFailed, TryLater, Unreadable
 from common.formats import Format
 from common.formats.metadata_blocks import can_have_metadata
 from common.observability.telemetry import log
@@ -50,7 +50,7 @@ class EmbeddedReader:
     async def _read_or_give_up(self, file: Original) -> Embedded | None:
         try:
             return await self._read(file)
-        except (BlobNotFound, Archived, Unreadable, RenderFailed) as error:
+        except (BlobNotFound, OriginalDeleted, Archived, Unreadable, RenderFailed) as error:
             log.warning("file not read", image_id=str(file.id), detail=error.detail)
         except TryLater as error:
             log.warning("reading postponed", image_id=str(file.id), service=error.service, reason=error.reason)

@@ -71,18 +71,21 @@ class Suspects:
 
     `objects`: the bucket and key of each object that no row names, except for variants. `variant_objects`: variants
     that lack a record or an image. `variant_records`: records that lack an image, in the order of the images' ids.
+    `stray_originals`: the images whose original is deleted, but still stored.
     `without_object` and `damaged_images` are as in `Findings`.
     """
 
     objects: list[tuple[Bucket, str]] = field(default_factory=list)
     variant_objects: list[VariantId] = field(default_factory=list)
     variant_records: list[VariantId] = field(default_factory=list)
+    stray_originals: list[UUID] = field(default_factory=list)
     without_object: list[UUID] = field(default_factory=list)
     damaged_images: set[UUID] = field(default_factory=set)
 
     @property
     def is_empty(self) -> bool:
-        return not (self.objects or self.variant_objects or self.variant_records or self.without_object)
+        has_superfluous = self.objects or self.variant_objects or self.variant_records or self.stray_originals
+        return not (has_superfluous or self.without_object)
 
 
 @dataclass(slots=True)
@@ -184,6 +187,9 @@ class Survey:
         self.found.objects += 1
         if not KEYS[bucket].fullmatch(key):
             self.found.foreign += 1
+        elif bucket is Bucket.RAW and _has_deleted_original(batch.rows.get(id_in(key))):
+            if len(self.suspects.stray_originals) < MAX_FINDINGS:
+                self.suspects.stray_originals.append(id_in(key))
         elif id_in(key) not in batch.deletion_ids and is_superfluous(batch.rows.get(id_in(key)), bucket, key):
             batch.unnamed.append((bucket, key))
         else:
@@ -236,6 +242,10 @@ class _Keys:
                 return
             self._next = None
             yield key
+
+
+def _has_deleted_original(row: Entry | None) -> bool:
+    return row is not None and row.is_image and not row.original.has_original
 
 
 def _lacks_object(row: Entry, stored: set[tuple[Bucket, str]]) -> bool:

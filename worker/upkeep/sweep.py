@@ -16,6 +16,8 @@ remake has replaced) is never superfluous: common/usecases/free_results.py delet
 A superfluous original may be the only copy of an upload that a restored database lacks. So it is set aside instead
 (set_aside.py), unless its image was deleted or its account erased.
 
+An original that was deleted from its image is removed if it is stored again, as after a restore of the bucket.
+
 A variant's object is superfluous if its image is gone or it isn't recorded, and its record is superfluous if its image
 is gone. Variants say nothing about whether the database is the right one, so they count neither for it nor against it.
 
@@ -40,6 +42,7 @@ from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap, results_ahead
+from common.usecases.delete_originals import remove_stray_original
 from worker.upkeep.object_keys import VARIANT_KEY, id_in, is_superfluous, is_whole, read_entry, upload_has_ended
 from worker.upkeep.set_aside import deleted_originals, expire_set_aside, review_set_aside, set_aside
 from worker.upkeep.survey import BATCH, Findings, Survey, Suspects
@@ -98,6 +101,7 @@ async def sweep(
         return found
 
     await _clear_superfluous(ports, found, suspects, dry_run=dry_run)
+    await _clear_stray_originals(ports, found, suspects.stray_originals, dry_run=dry_run)
     found.variants_forgotten = await _forget_without_image(ports, suspects.variant_records, dry_run=dry_run)
     await _report_lost_objects(ports, found, suspects.without_object)
     return found
@@ -117,6 +121,7 @@ def _spare_objects(suspects: Suspects) -> None:
     log.warning("nothing swept: the bucket may have another user; image-processor doctor says what to do")
     suspects.objects = []
     suspects.variant_objects = []
+    suspects.stray_originals = []
 
 
 def _database_may_be_wrong(survey: Survey) -> bool:
@@ -192,6 +197,12 @@ async def _clear_superfluous(ports: Ports, found: Findings, suspects: Suspects, 
     found.set_aside = {key for _, key in found.superfluous if key in unknown}
     if not dry_run:
         found.kept_aside += len(found.set_aside)
+
+
+async def _clear_stray_originals(ports: Ports, found: Findings, image_ids: list[UUID], *, dry_run: bool) -> None:
+    for image_id in image_ids:
+        if dry_run or await remove_stray_original(ports, image_id):
+            found.superfluous.append((Bucket.RAW, str(image_id)))
 
 
 async def _is_still_superfluous(ports: Ports, bucket: Bucket, key: str) -> bool:

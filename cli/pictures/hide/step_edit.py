@@ -68,8 +68,13 @@ class StepEdit:
     async def redact(self, client: AsyncClient, image: Image) -> RedactedPicture:
         """Returns the picture with the steps applied, as large as the service can make it.
 
-        Raises RequestFailed if one of the redactions covers nothing.
+        Raises RequestFailed if one of the redactions covers nothing, or if the image's original is deleted.
         """
+        if image.get("original_deleted_at"):
+            raise RequestFailed(
+                "This image's original was deleted, so no steps can be applied. Give an edited picture with --file, "
+                f"or stop showing the picture with: image-processor takedown {image['id']}"
+            )
         redacted = await self._largest_redacted(client, image)
         if redacted.reduced_size:
             await self._check_sources_still_hide(client, image)

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Literal
 
 from cli.pictures.renditions.page_tasks import steps_of_pages
-from cli.pictures.renditions.report import FAILED_REPLACEMENT
+from cli.pictures.renditions.report import FAILED_REPLACEMENT, ORIGINAL_DELETED
 from cli.pictures.renditions.selection import Selection
 from common.domain.images.all_pages import at_page
 from common.domain.images.focus_followers import text_for
@@ -24,6 +24,7 @@ from common.errors import (
     ImageNotFound,
     InvalidParameter,
     InvalidProcessing,
+    OriginalDeleted,
     OriginFailed,
     QuotaExceeded,
     RemakePending,
@@ -47,6 +48,7 @@ _REFUSALS = (
     FileLost,
     InvalidParameter,
     InvalidProcessing,
+    OriginalDeleted,
     QuotaExceeded,
     RemakePending,
     ResultNotReady,
@@ -95,8 +97,8 @@ async def add_to_all(
 
     Safe to repeat: an image that has the rendition already is left alone, and so is the trash.
 
-    An upload that failed to replace another image is skipped. Unless `force` is set, so is an image that would lose
-    something by the new steps, as for `renditions update`.
+    It skips an upload that failed to replace another image, and an image without its original. Unless `force` is set,
+    it also skips an image that would lose something by the new steps, as for `renditions update`.
 
     Raises Unavailable if the database is down, or if the object store is down and an image came from a source.
     """
@@ -124,6 +126,11 @@ async def add_to_all(
                 await put_rendition(ports, image, name, steps, Priority.LOW, policy, force=force, check=check_wanted)
         except _Skipped as skipped:
             on_skip(image, f"{name} is skipped, because {skipped}")
+            return "skipped"
+        except OriginalDeleted as error:
+            if error.mark_id:
+                raise
+            on_skip(image, f"{name} is skipped, because {ORIGINAL_DELETED}")
             return "skipped"
         return "added"
 

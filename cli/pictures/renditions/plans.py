@@ -16,7 +16,7 @@ from functools import partial
 from uuid import UUID
 
 from cli.pictures.renditions.page_tasks import starting_together, steps_of_pages
-from cli.pictures.renditions.report import FAILED_REPLACEMENT, GroupCounts, Report
+from cli.pictures.renditions.report import FAILED_REPLACEMENT, ORIGINAL_DELETED, GroupCounts, Report
 from cli.pictures.renditions.run_tasks import TaskRunner, in_background
 from cli.pictures.renditions.selection import Selection
 from cli.pictures.renditions.task import ImageChanged, Task
@@ -82,6 +82,8 @@ class Update:
             report.skipped.add("the image doesn't have this name")
         elif old and self._is_done(image, old):
             report.unchanged += 1
+        elif not image.has_original:
+            report.skipped.add(ORIGINAL_DELETED)
         elif reason := self._reason_to_skip(image):
             _report_skip(report, image, self.name, reason)
         else:
@@ -182,6 +184,8 @@ class RemakeAll:
             report.skipped.add("it has no picture yet, or has failed")
         elif old.made_at and old.made_at >= self.made_before:
             report.unchanged += 1
+        elif not image.has_original:
+            report.skipped.add(ORIGINAL_DELETED)
         elif reason := self._reason_to_skip(image, name, old):
             _report_skip(report, image, name, reason)
         else:

@@ -7,7 +7,7 @@ from functools import partial
 from uuid import UUID
 
 from cli.messages import counted
-from cli.pictures.renditions.report import Report
+from cli.pictures.renditions.report import ORIGINAL_DELETED, Report
 from cli.pictures.renditions.run_tasks import PROGRESS_SECONDS, count_processes, in_background
 from cli.pictures.renditions.selection import Selection
 from common.domain.images.image import Image
@@ -33,9 +33,13 @@ class Reading:
         report = self._report
         async with in_background(self._count_unread(selection)):
             async for page in self._pages(selection):
-                unread_ids = [image.id for image in page if _is_unread(image)]
+                unread = [image for image in page if _is_unread(image)]
                 report.selected += len(page)
-                report.unchanged += len(page) - len(unread_ids)
+                report.unchanged += len(page) - len(unread)
+                for image in unread:
+                    if not image.has_original:
+                        self._count(image)
+                unread_ids = [image.id for image in unread if image.has_original]
                 if unread_ids:
                     await report.retry(partial(self._ports.embedded.request_readings, unread_ids))
                     self._requested.update(unread_ids)
@@ -52,7 +56,7 @@ class Reading:
         """This pass is far quicker than the workers, so it misses few files that they have read meanwhile."""
         count = 0
         async for page in self._pages(selection):
-            count += sum(map(_is_unread, page))
+            count += sum(_is_unread(image) and image.has_original for image in page)
         self._report.total = count
 
     async def _wait_until_at_most(self, count: int) -> None:
@@ -68,6 +72,8 @@ class Reading:
     def _count(self, image: Image) -> None:
         if not _is_unread(image):
             self._report.done += 1
+        elif not image.has_original:
+            self._report.skipped.add(ORIGINAL_DELETED)
         elif image.is_copy:
             self._report.skipped.add(COPY_NOT_READ)
         else:

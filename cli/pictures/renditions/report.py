@@ -15,6 +15,7 @@ RETRY_SECONDS = 2.0
 OUTAGE_NOTICE_SECONDS = 30
 MAX_GROUPS = 50
 FAILED_REPLACEMENT = "the image is a failed replacement"
+ORIGINAL_DELETED = "the image's original was deleted"
 
 
 class GroupCounts:

@@ -16,7 +16,7 @@ from typing import Any
 from uuid import UUID
 
 from cli.pictures.renditions.add_to_all import ORIGIN_UNREACHABLE
-from cli.pictures.renditions.report import Report
+from cli.pictures.renditions.report import ORIGINAL_DELETED, Report
 from cli.pictures.renditions.task import ImageChanged, Task, job_of, watermarks_of
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Remake
@@ -27,6 +27,7 @@ from common.errors import (
     ImageNotFound,
     ImageProcessorError,
     NotMigrated,
+    OriginalDeleted,
     OriginFailed,
     RemakePending,
     SourceUnknown,
@@ -181,6 +182,8 @@ class TaskRunner:
         is_deleted = isinstance(error, ImageNotFound) and not isinstance(error, FileLost)
         if is_deleted:
             self._report.skipped.add(CHANGED_MEANWHILE)
+        elif isinstance(error, OriginalDeleted) and error.mark_id is None:
+            self._report.skipped.add(ORIGINAL_DELETED)
         elif isinstance(error, OriginFailed | SourceUnknown):
             self._report.add_failure(task.image, ORIGIN_UNREACHABLE)
         else:

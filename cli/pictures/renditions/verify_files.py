@@ -1,6 +1,7 @@
 """`image-processor verify`: compares stored files with what the database has recorded, and repairs damaged results.
 
-A damaged result is made again from its original. A damaged original can only be restored by the operator.
+A damaged result is made again from its original. A damaged original can only be restored by the operator. An
+original that was deleted isn't damaged, but its image's results can't be made again.
 """
 
 import hashlib
@@ -22,7 +23,7 @@ from cli.pictures.renditions.run_tasks import (
 )
 from cli.pictures.renditions.selection import Selection
 from cli.pictures.renditions.task import Task
-from common.domain.images.image import Image, RawObject
+from common.domain.images.image import Image, RawObject, Upload
 from common.domain.images.rendition import Rendition, Result
 from common.errors import Archived, BlobNotFound, Unreadable
 from common.ports import Ports
@@ -131,7 +132,7 @@ class Verification:
             if fault is None:
                 continue
             self._report_damage(file, fault)
-            has_intact_original = file.image.raw_object not in faults
+            has_intact_original = file.image.has_original and file.image.raw_object not in faults
             if file.rendition and has_intact_original and not fault.is_archived:
                 repairs.append(self._repair_task(file.image, file.rendition))
         return repairs
@@ -142,6 +143,11 @@ class Verification:
         self._report.print_about(file.image, f"{name} {fault.text}")
         if file.is_original and not fault.is_archived:
             self._report.print_finding(f"  To restore it, {self._restore_advice(file.image)}")
+        elif not (file.image.has_original or fault.is_archived):
+            self._report.print_finding(
+                f"  Its original was deleted. Copy the result {file.recorded.key} from a backup, "
+                "or upload the original again under its key, and then repair it."
+            )
 
     def _repair_task(self, image: Image, rendition: Rendition) -> Task:
         start = partial(repair_result, self._ports, rendition, self._stale_after, is_request=False)
@@ -161,22 +167,23 @@ class Verification:
     async def _recorded_files(self, page: list[Image]) -> list[StoredFile]:
         """Returns the originals and then the results that the database has for these images now."""
         jobs = await jobs_by_image(self._ports, [image.id for image in page], self._report)
-        with_jobs = {image.id for image in page if jobs[image.id]}
         # An image has no jobs if it was deleted, or if it was uploaded without processing.
-        existing = with_jobs | await self._existing_ids([image.id for image in page if image.id not in with_jobs])
+        current = [jobs[image.id][0].original for image in page if jobs[image.id]]
+        current += await self._uploads([image.id for image in page if not jobs[image.id]])
+        originals = {upload.id: upload.raw_object for upload in current if upload.has_original}
 
-        files = [StoredFile(image, None, Bucket.RAW, image.raw_object) for image in page if image.id in existing]
+        files = [StoredFile(image, None, Bucket.RAW, originals[image.id]) for image in page if image.id in originals]
         for image in page:
             for job in jobs[image.id]:
                 if job.rendition.result:
                     files.append(StoredFile(image, job.rendition, Bucket.PROCESSED, job.rendition.result))
         return files
 
-    async def _existing_ids(self, image_ids: list[UUID]) -> set[UUID]:
+    async def _uploads(self, image_ids: list[UUID]) -> list[Upload]:
         if not image_ids:
-            return set()
+            return []
         uploads = await self._report.retry(partial(self._ports.catalog.uploads_by_id, image_ids))
-        return {upload.id for upload, _ in uploads}
+        return [upload for upload, _ in uploads]
 
     async def _find_fault(self, file: StoredFile) -> Fault | None:
         try:

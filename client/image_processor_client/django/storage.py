@@ -274,6 +274,8 @@ class ImageProcessorStorage(Storage):
         except Refused as error:
             if error.slug == "not-found":
                 raise FileNotFoundError(f"There is no picture with the name {name}.") from error
+            if error.slug == "original-deleted":
+                raise FileNotFoundError(f"The original of the picture {name} was deleted.") from error
             raise
 
     def _other_storage_for_new(self, name: str) -> Storage | None:

@@ -27,6 +27,7 @@ class Action(StrEnum):
     IMAGE_RELEASE = "image.release"
     IMAGE_TAKEDOWN = "image.takedown"
     ORIGINAL_DELETE = "original.delete"
+    ORIGINAL_RESTORE = "original.restore"
     FILE_REFUSE = "file.refuse"
     FILE_ALLOW = "file.allow"
     KEY_ADD = "key.add"

@@ -24,6 +24,7 @@ from gateway.dialects.ignored_names import ignored_names
 from gateway.dialects.url_parser import IMGPROXY, THUMBOR, ParsedRequest, UrlParser
 from gateway.http.filenames import content_disposition
 from gateway.http.negotiation import require_json
+from gateway.images.fetch_content import deleted_original_as_missing
 from gateway.problems import DOCUMENTED
 from gateway.requester import HttpRequester
 from gateway.responses.pictures import picture_response, public_headers, tag_headers, tagged_not_found
@@ -153,7 +154,8 @@ It is fetched and made on the first request, and kept."""
             timings.format = extension_of(parsed.path)
             timings.is_file = True
             return response
-        return await gateway.sources.show(client, parsed, partial(_respond, request, gateway, path_tag))
+        with deleted_original_as_missing():
+            return await gateway.sources.show(client, parsed, partial(_respond, request, gateway, path_tag))
     except ImageNotFound as error:
         return tagged_not_found(request, error, path_tag)
 

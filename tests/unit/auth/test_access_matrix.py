@@ -222,12 +222,15 @@ async def test_an_unsupported_method_gets_the_same_response_for_every_id(world: 
 @pytest.mark.slow
 async def test_the_admin_gets_the_same_response_as_the_owner(world: World) -> None:
     image_id = await world.completed()
+    without_original = await world.completed()
 
     async def asked(
         method: str, path: str, who: Mapping[str, str], headers: Mapping[str, str]
     ) -> tuple[int, dict[str, str], str]:
         # What is deleted has to be another one each time.
         its_id = await world.completed() if method == "DELETE" else image_id
+        if method == "DELETE" and path.endswith("/original"):  # it returns the image, with that one's own times
+            its_id = without_original
         if method == "DELETE" and "{name}" in path:  # the upload's own rendition can't be deleted
             path = path.replace("{name}", "later")
             await world.http.put(address(path, its_id), headers=ALICE, **BODIES["PUT"])

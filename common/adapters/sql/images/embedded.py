@@ -78,6 +78,7 @@ class EmbeddedStore(SlottedStore):
     async def request_readings(self, image_ids: Collection[UUID]) -> None:
         """Asks the workers to read those of the files that lack their facts or pages, and aren't requested."""
         requesting = update(IMAGES).where(_IS_UNREAD | _HAS_UNCOUNTED_PAGES, _C.read_due_at.is_(None))
+        requesting = requesting.where(_C.original_deleted_at.is_(None))
         requesting = requesting.values(read_due_at=self._db.current_time()).returning(_C.id)
         free = self._among_free(requesting, select(_C.id).where(_C.id.in_(image_ids)))
         changed_ids = set((await self._db.execute(free)).scalars())

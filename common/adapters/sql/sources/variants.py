@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from sqlalchemy import Integer, bindparam, delete, func, select
+from sqlalchemy import Integer, bindparam, delete, func, select, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
@@ -20,6 +20,8 @@ from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, VariantUse,
 from common.ports.store_slots import SlottedStore, changes, searches
 
 _C = VARIANTS.c
+# No source has this name, so none pays for such a variant.
+_NO_SOURCE = ""
 _IMAGE_ID = bindparam("of_image", type_=_C.image_id.type)
 _IMAGE_IDS = bindparam("of_images", type_=_C.image_id.type, expanding=True)
 
@@ -69,9 +71,9 @@ class VariantStore(SlottedStore):
         full = of_images.having(func.count() > bindparam("max_count", type_=Integer))
         self._of_full_images = database.prepared(select(VARIANTS).where(_C.image_id.in_(full)))
         self._of_image = database.prepared(select(_C.name).where(_C.image_id == _IMAGE_ID))
-        self._removing = database.prepared(
-            delete(VARIANTS).where(_C.image_id == _IMAGE_ID, _C.name == bindparam("of_name"))
-        )
+        is_the_variant = (_C.image_id == _IMAGE_ID) & (_C.name == bindparam("of_name"))
+        self._removing = database.prepared(delete(VARIANTS).where(is_the_variant))
+        self._uncharging = database.prepared(update(VARIANTS).where(is_the_variant).values(source=_NO_SOURCE))
         self._marking_used = database.prepared(eviction.marking_used())
 
     @changes
@@ -126,12 +128,13 @@ class VariantStore(SlottedStore):
         """Evicts up to `limit` of the source's entries, until `wanted_bytes` are freed.
 
         Those with the lowest use score go first, and among them the largest. A pinned copy stays, and is no longer
-        charged.
+        charged. So does a variant whose original is deleted, because it can't be made again.
         """
         own = select(VARIANTS).where(_C.source == source).order_by(_C.use_score, _C.size_bytes.desc()).limit(limit)
         rows = [*await self._db.scan(own), *await self._db.scan(least_used_copies(source, limit))]
         chosen = _enough(sorted(rows, key=lambda row: (row.use_score, -row.size_bytes))[:limit], wanted_bytes)
         variants = [VariantId(row.image_id, row.name) for row in chosen if hasattr(row, "name")]
+        variants = await self._spare_irreplaceable(variants)
         await self.remove(variants)
         dropped = [await eviction.drop_copy(self._db, row.id) for row in chosen if hasattr(row, "id")]
         copies = [each.image for each in dropped if each]
@@ -151,6 +154,20 @@ class VariantStore(SlottedStore):
 
         if variants:
             await self._db.run(script, durable=False)
+
+    async def _spare_irreplaceable(self, variants: list[VariantId]) -> list[VariantId]:
+        """Stops charging for the variants whose originals are deleted, and returns the others."""
+        image_ids = list({each.image_id for each in variants})
+        has_no_original = IMAGES.c.id.in_(image_ids), IMAGES.c.original_deleted_at.is_not(None)
+        spared_ids = set((await self._db.scan(select(IMAGES.c.id).where(*has_no_original))).scalars())
+        spared = [each for each in variants if each.image_id in spared_ids]
+
+        def script() -> Steps[None]:
+            yield self._uncharging, [{"of_image": each.image_id, "of_name": each.name} for each in sorted(spared)]
+
+        if spared:
+            await self._db.run(script, durable=False)
+        return [each for each in variants if each.image_id not in spared_ids]
 
 
 def _enough(rows: Sequence[Any], wanted_bytes: int) -> Sequence[Any]:
