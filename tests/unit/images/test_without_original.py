@@ -2,10 +2,12 @@
 
 import asyncio
 from datetime import timedelta
-from unittest.mock import patch
+from unittest.mock import Mock, patch
+from uuid import UUID
 
 import pytest
 
+from common.domain.ids import time_of
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions
 from tests.support.api.archives import ask
@@ -174,3 +176,15 @@ async def test_the_sweep_misses_nothing_and_removes_an_original_that_is_stored_a
     found = await sweep(world.ports, timedelta(0), go_on)
 
     assert (found.superfluous, found.unknown, originals(world)) == ([(Bucket.RAW, image_id)], 0, {})
+
+
+async def test_a_lost_bucket_is_noticed_although_the_oldest_originals_are_deleted(world, monkeypatch):
+    monkeypatch.setattr("worker.upkeep.check_originals.ROWS", 1)
+    old_id = await delete_original(world, await stored(world))
+    new_id = await stored(world, key="b.jpg")
+    monkeypatch.setattr("worker.upkeep.check_originals.time", Mock(time=lambda: time_of(UUID(old_id))))
+    assert not await are_originals_lost(world.ports)
+
+    del world.blobs.objects[Bucket.RAW, new_id]
+
+    assert await are_originals_lost(world.ports)
