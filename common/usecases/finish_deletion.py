@@ -93,7 +93,9 @@ async def finish_deletion(ports: Ports, deletions: list[Deletion]) -> bool:
     objects += [(Bucket.PROCESSED, each.key) for each in variants]
     if first.is_image:
         objects.append((Bucket.RAW, str(first.id)))
-    elif first.original_of and await _is_original_deleted(ports, first.original_of):
+    elif first.original_of:
+        if not await ports.originals.claim_deletion(first.id):
+            return True  # somebody else finishes it, and an upload may then bring the original back
         objects.append((Bucket.RAW, str(first.original_of)))
     await overlap(lambda each: ports.blobs.delete(*each), objects, BATCH)
     if variants:
@@ -107,13 +109,6 @@ async def finish_deletion(ports: Ports, deletions: list[Deletion]) -> bool:
     if first.is_image:
         DELETED.inc()
     return True
-
-
-async def _is_original_deleted(ports: Ports, image_id: UUID) -> bool:
-    """Somebody else may have finished the same deletion, and an upload may have brought the original back since."""
-    with confirmed_reads():
-        upload = await ports.images.upload(image_id)
-    return upload is None or not upload.has_original
 
 
 async def _result_keys(ports: Ports, deletion: Deletion) -> list[str]:

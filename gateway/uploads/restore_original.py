@@ -49,11 +49,14 @@ async def undelete_original(
     `file` must have the image's checksum. Raises QuotaExceeded, and Unavailable, also while the deletion of the old
     object is unfinished. It is then safe to repeat, and the sweep removes what it has left.
     """
+    version = await ports.originals.version_to_restore(image.id)
+    if version is None:
+        return None
     async with transfer_slot():
         await write_original(ports, image, file)
     quota = await ports.quotas.quota_of(image.owner, policy.max_stored_bytes)
     try:
-        restored = await ports.originals.restore_original(image.id, quota)
+        restored = await ports.originals.restore_original(image.id, quota, version)
     except QuotaExceeded:
         await remove_stray_original(ports, image.id)
         raise
@@ -63,11 +66,9 @@ async def undelete_original(
         await announce_images(ports, [restored])
 
     current = restored or await ports.images.get(image.id)
-    if current is None:
+    if current is None or not current.has_original:
         await _remove_if_deleted(ports, image)
-        return None
-    # A deletion may have ended between the two steps above, and have taken the new object.
-    return await restore_original(ports, current, file, policy.stale_after, transfer_slot()) or current
+    return current
 
 
 async def restore_original(

@@ -94,6 +94,30 @@ async def test_a_worker_removes_the_object_after_an_outage(world):
     assert await world.images.scan_deletions(None, 10) == []
 
 
+async def test_only_one_process_removes_an_original(world):
+    image_id = await world.completed()
+    [deletion] = (await world.images.delete_originals([image_id])).deletions
+
+    claims = await asyncio.gather(*(world.images.claim_deletion(deletion.id) for _ in range(5)))
+
+    assert sorted(claims) == [False] * 4 + [True]
+    with pytest.raises(Unavailable):
+        await world.images.version_to_restore(image_id)
+    await world.images.remove(deletion.id)
+    assert not await world.images.claim_deletion(deletion.id)
+
+
+async def test_an_original_is_not_restored_if_a_deletion_may_have_taken_its_new_object(world):
+    image_id = await world.completed()
+    await delete(world, image_id)
+    version = await world.images.version_to_restore(image_id)
+    await world.images.remove((await world.images.delete_original_again(image_id)).id)
+
+    with pytest.raises(Unavailable):
+        await world.images.restore_original(image_id, None, version)
+    assert await world.images.restore_original(image_id, None, await world.images.version_to_restore(image_id))
+
+
 @pytest.mark.parametrize("seed", range(6))
 async def test_no_job_outlives_the_original(shelf, seed):
     chance = random.Random(seed)

@@ -12,6 +12,9 @@ from common.domain.jobs.job import Job
 
 # How long the objects of an evicted rendition stay, for downloads in progress.
 DELETION_GRACE = timedelta(seconds=10)
+# An original may come back under the same object key. So only one process at a time may remove it, and a request to the
+# object store must have ended before another takes over. This is far longer than any such request.
+ORIGINAL_DELETION_LEASE = timedelta(minutes=5)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,12 +2,13 @@
 
 Whoever adds or retries a job locks its image, and refuses if the original is deleted. So an image without its original
 never has a job. An original comes back only while no deletion of its object is left, so none can remove the new file.
+Each new deletion gives the image a new version, so none can have removed it since it was written either.
 """
 
 from collections.abc import Collection, Mapping, Sequence
 from uuid import UUID
 
-from sqlalchemy import select, tuple_
+from sqlalchemy import select, tuple_, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import Row
@@ -20,15 +21,18 @@ from common.adapters.sql.images.locks import locking, locking_free
 from common.adapters.sql.images.rows import changed_image, read_images, set_columns
 from common.adapters.sql.images.tables import DELETIONS, IMAGES, RENDITIONS
 from common.adapters.sql.index_order import unindexed
-from common.domain.images.deletion import DELETION_GRACE, Deletion
+from common.domain.images.deletion import DELETION_GRACE, ORIGINAL_DELETION_LEASE, Deletion
 from common.domain.images.image import Image
 from common.domain.images.original_deletion import DeletedOriginals, Obstacle, obstacle_in
 from common.errors import Unavailable
-from common.ports.store_slots import SlottedStore, changes
+from common.ports.store_slots import SlottedStore, changes, reads
 
 _C = IMAGES.c
+_D = DELETIONS.c
 _EXISTING = select(IMAGES).where(~_C.deleted)
 _WITHOUT_ORIGINAL = locking(_EXISTING.where(_C.original_deleted_at.is_not(None)))
+_ONE_DELETION = select(_D.id).where(_D.original_of == _C.id).correlate(IMAGES).limit(1)
+_IS_BEING_DELETED = _ONE_DELETION.scalar_subquery().is_not(None).label("is_being_deleted")
 
 
 class OriginalStore(SlottedStore):
@@ -70,21 +74,51 @@ class OriginalStore(SlottedStore):
         """
         async with self._db.transaction() as connection:
             rows = (await connection.execute(_WITHOUT_ORIGINAL.where(_C.id == image_id))).mappings().all()
-            return (await self._add_deletions(connection, rows))[0] if rows else None
+            if not rows:
+                return None
+            await set_columns(self._db, connection, [image_id], {})
+            return (await self._add_deletions(connection, rows))[0]
 
     @changes
-    async def restore_original(self, image_id: UUID, max_stored_bytes: int | None) -> Image | None:
+    async def claim_deletion(self, deletion_id: UUID) -> bool:
+        """Lets the caller alone remove an original's object, for ORIGINAL_DELETION_LEASE.
+
+        Returns False if the deletion is finished, or somebody else has claimed it.
+        """
+        is_unclaimed = _D.due_at <= self._db.after(2 * DELETION_GRACE)
+        claiming = update(DELETIONS).where(_D.id == deletion_id, is_unclaimed)
+        claimed = await self._db.execute(claiming.values(due_at=self._db.after(ORIGINAL_DELETION_LEASE)))
+        return claimed.rowcount > 0
+
+    @reads
+    async def version_to_restore(self, image_id: UUID) -> int | None:
+        """Returns the version for `restore_original`, or None if the image is gone. Call it before writing the object.
+
+        Raises Unavailable while a deletion of the object is unfinished.
+        """
+        row = (await self._db.execute(select(_C.version, _IS_BEING_DELETED).where(_C.id == image_id))).first()
+        if row and row.is_being_deleted:
+            raise _still_being_deleted()
+        return row.version if row else None
+
+    @changes
+    async def restore_original(
+        self, image_id: UUID, max_stored_bytes: int | None, version: int | None = None
+    ) -> Image | None:
         """Records that a deleted original is stored again. Returns the image, or None if nothing has changed.
 
-        Raises QuotaExceeded, and Unavailable while a deletion of the object is unfinished.
+        Raises QuotaExceeded. Raises Unavailable while a deletion of the object is unfinished, or if the image's row
+        no longer has the `version`, because a deletion may then have removed the new object.
         """
         async with self._db.transaction() as connection:
             row = (await connection.execute(_WITHOUT_ORIGINAL.where(_C.id == image_id))).mappings().first()
             if row is None:
                 return None
-            if await connection.scalar(select(DELETIONS.c.id).where(DELETIONS.c.original_of == image_id).limit(1)):
-                detail = "This image's original is still being deleted. Upload it again in a few seconds."
-                raise Unavailable("object store", "an original's deletion is unfinished", detail)
+            if await connection.scalar(select(_IS_BEING_DELETED).select_from(IMAGES).where(_C.id == image_id)):
+                raise _still_being_deleted()
+            if version not in (None, row["version"]):
+                detail = "This image has changed during the upload of its original. Upload it again."
+                raise Unavailable("database", "an image has changed during its original's upload", detail)
             await check_quota(connection, row["owner"], row["size_bytes"], max_stored_bytes)
             restored = {"original_deleted_at": None, "original_restored_at": self._db.current_time()}
             return await changed_image(self._db, connection, image_id, restored)
@@ -105,6 +139,11 @@ class OriginalStore(SlottedStore):
         deletions = [Deletion.of_original_alone(row["id"], row["owner"]) for row in rows]
         await connection.execute(inserting_deletions(self._db), deletion_rows(self._db, deletions, DELETION_GRACE))
         return deletions
+
+
+def _still_being_deleted() -> Unavailable:
+    detail = "This image's original is still being deleted. Upload it again in a moment."
+    return Unavailable("object store", "an original's deletion is unfinished", detail)
 
 
 async def _find_obstacles(connection: AsyncConnection, image_rows: Sequence[Row]) -> dict[UUID, Obstacle]:
