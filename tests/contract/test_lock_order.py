@@ -20,10 +20,10 @@ from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy
 from common.domain.jobs.job import Job
-from common.errors import FileHidden, InvalidParameter, KeyTaken, Unavailable
+from common.errors import FileHidden, InvalidParameter, KeyTaken, OnHold, Unavailable
 from tests.contract.keyed_images import TWO, end, new, on_postgres
 from tests.support.rows.builders import rendition_of, with_rendition
-from tests.support.rows.image_stores import FAILURE, HOUR, RESULT
+from tests.support.rows.image_stores import FAILURE, HOUR, RESULT, completed
 
 SEEDS = int(os.environ.get("LOCK_SEEDS", "1"))
 # The other rows stay free, so that a change that skips locked rows gets some.
@@ -34,14 +34,18 @@ RESTORE = Change(trashed=False)
 WINDOW = Change(labels={"public_until": datetime(2100, 1, 1, tzinfo=UTC)})
 PLACEHOLDER = replace(RESULT, color="#ff0000", thumbhash="abcd")
 
-SAVE = "CREATE TEMP TABLE saved_images AS TABLE images; CREATE TEMP TABLE saved_renditions AS TABLE renditions"
+SAVE = """
+    CREATE TEMP TABLE saved_images AS TABLE images; CREATE TEMP TABLE saved_renditions AS TABLE renditions;
+    CREATE TEMP TABLE saved_holds AS TABLE holds
+"""
 PUT_BACK = """
     SET LOCAL synchronous_commit = off;
     DELETE FROM renditions; DELETE FROM images; DELETE FROM deletions; DELETE FROM hidden_files;
-    DELETE FROM trashed_files; DELETE FROM events;
-    INSERT INTO images TABLE saved_images; INSERT INTO renditions TABLE saved_renditions
+    DELETE FROM trashed_files; DELETE FROM events; DELETE FROM holds;
+    INSERT INTO images TABLE saved_images; INSERT INTO renditions TABLE saved_renditions;
+    INSERT INTO holds TABLE saved_holds
 """
-DROP_SAVED = "DROP TABLE saved_images, saved_renditions"
+DROP_SAVED = "DROP TABLE saved_images, saved_renditions, saved_holds"
 # Not from pg_stat_activity, which stays the same within a transaction. Other databases may be in use too.
 COUNT_WAITING = """
     SELECT count(*) FROM (
@@ -91,6 +95,18 @@ async def library(images):
     rows.twins = [await picture(images, None, "1a") for _ in range(2)]
     rows.pictures = [each for each in vars(rows).values() if isinstance(each, Picture)] + rows.twins
 
+    # The dog's hold also covers a version that has since moved to a key of its own.
+    await images.change(rows.dog.image.id, None, Change(hold=True))
+    rows.stray = await picture(images, "stray", "6")
+    await images.change(rows.dog.image.id, None, Change(key="stray", sets_key=True, overwrites=True))
+    await images.change(rows.stray.image.id, None, Change(key="away", sets_key=True))
+    await images.change(rows.dog.image.id, None, Change(key="dog", sets_key=True))
+
+    # Two images may lose their originals, and one has lost it.
+    *rows.finished, rows.bare = [await completed(images) for _ in range(3)]
+    [deletion] = (await images.delete_originals([rows.bare.id])).deletions
+    await images.remove(deletion.id)
+
     # A replacement of the cat, whose last job is running. It brings a window, which all versions get.
     waiting = new("5", *TWO, key="cat", **WINDOW.labels)
     first, last = (await images.add(waiting, HOUR, asks_to_replace=True)).image.renditions
@@ -130,7 +146,6 @@ def changes_of(images, rows):
         "lend placeholders": lambda: images.lend_placeholders(placeholders),
         "record captions": lambda: images.record_embedded(dict.fromkeys(placeholders, Embedded(title="A"))),
         "request readings": request_readings,
-        "delete originals": lambda: images.delete_originals(list(placeholders)),
         "claim": claim_image,
         "complete a replacement": lambda: images.complete(rows.running.id, rows.running.fence, RESULT),
         "fail a replacement": lambda: images.fail(rows.running.id, rows.running.fence, FAILURE, HOUR),
@@ -148,6 +163,12 @@ def changes_of(images, rows):
         "move a version to the cat": move(rows.dog_version, "cat"),
         "delete": lambda: images.mark_deleted(rows.cat.image.id, None, HOUR),
         "delete a version": lambda: images.mark_deleted(rows.cat_version.image.id, None, HOUR),
+        "hold": change(rows.cat, Change(hold=True)),
+        "end a hold": change(rows.dog, Change(hold=False)),
+        "move the covered stray": move(rows.stray, "cat"),
+        "make private": change(rows.cat, Change(labels={"private": True})),
+        "delete originals": lambda: images.delete_originals([*placeholders, *(each.id for each in rows.finished)]),
+        "restore an original": lambda: images.restore_original(rows.bare.id, 10**15),
         "take down a version": take_down(rows.oldest),
         "take down a twin": take_down(rows.twins[0]),
         "take down the other twin": take_down(rows.twins[1]),
@@ -241,7 +262,7 @@ async def test_no_pair_of_changes_deadlocks(images, driver, seed):
             if isinstance(outcome, Unavailable):
                 deadlocked.append(f"{' and '.join(names)}: {outcome}")
             elif isinstance(outcome, Exception):
-                assert isinstance(outcome, KeyTaken | InvalidParameter | FileHidden), (names, outcome)
+                assert isinstance(outcome, KeyTaken | InvalidParameter | FileHidden | OnHold), (names, outcome)
             elif outcome:
                 succeeded.add(name)
     await driver.execute(DROP_SAVED)

@@ -7,8 +7,11 @@ from decimal import Decimal
 from itertools import count
 from uuid import UUID
 
+from sqlalchemy import select
+
 from common import errors
 from common.adapters.sql.events.log import BEGINNING
+from common.adapters.sql.images import tables
 from common.domain.events.event import ALL_TYPES
 from common.domain.images.change import Change
 from common.domain.images.hidden_files import HiddenFile
@@ -47,6 +50,7 @@ REFUSALS = (
     *(errors.IdempotencyMismatch, errors.KeyTaken, errors.FileHidden, errors.QuotaExceeded, errors.InvalidParameter),
     *(errors.TooManyRenditions, errors.NoSuchRendition, errors.RenditionOfUpload, errors.ResultNotReady),
     *(errors.ImageTrashed, errors.RemakePending, errors.PictureRefused, errors.Unavailable),
+    *(errors.OnHold, errors.OriginalDeleted),
 )
 WAITING = ("new", "queued", "delayed")
 
@@ -60,6 +64,7 @@ class Memory:
     jobs: dict = field(default_factory=dict)
     updated_at: dict = field(default_factory=dict)
     results: set = field(default_factory=set)  # the keys that attempts have written
+    removed: set = field(default_factory=set)  # the objects that deletions have removed, as `Objects` names them
 
 
 class Objects:
@@ -110,7 +115,7 @@ class Driver:
                 answer = await getattr(self, call)(**arguments)
             except REFUSALS as error:
                 answer = type(error).__name__
-            self.memory.observations.append({"answer": shown.plain(answer), **await self._observe()})
+            self.memory.observations.append({"call": call, "answer": shown.plain(answer), **await self._observe()})
 
     async def observations(self):
         """Returns what was seen after each step. Call it after the last one."""
@@ -144,6 +149,8 @@ class Driver:
             "versions": {str(each.id): each.version for each in images},
             "jobs": {each["id"]: each for each in shown.jobs(jobs)},
             "usage": [shown.plain(await self.stores.usage(owner)) for owner in OWNERS],
+            "stored_bytes": [await self._stored_bytes(owner, images) for owner in OWNERS],
+            "removed": sorted(self.memory.removed | await self._retired_objects()),
             "next_lanes": shown.plain(await self.stores.next_lanes()),
         }
         self.memory.images |= seen["images"]
@@ -154,6 +161,21 @@ class Driver:
         self.memory.updated_at = times
         await self.ports.events.add_invalidation(MARKER, None, [])
         return seen
+
+    async def _stored_bytes(self, owner, images):
+        """Adds up the files that count for a quota, and the room that unfinished pictures have reserved."""
+        originals = [each for each in images if each.owner == owner and each.has_original and not each.is_copy]
+        total = sum(each.size_bytes for each in originals)
+        for row in await self.stores.execute(select(tables.RENDITIONS).where(tables.RENDITIONS.c.owner == owner)):
+            if not row.by_source:
+                total += (row.result_size_bytes or 0) + row.reserved_bytes
+            elif row.outcome == "completed":  # the owner's remake of a source's picture
+                total += row.reserved_bytes
+        return total
+
+    async def _retired_objects(self):
+        keys = await self.stores.execute(select(tables.RETIRED_RESULTS.c.key))
+        return {f"PROCESSED/{key}" for key in keys.scalars()}
 
     # What a step acts on
 
@@ -275,6 +297,27 @@ class Driver:
     async def restore(self, image):
         return await self._change(self._image(image, lambda each: each["trashed_at"]), trashed=False)
 
+    async def hold(self, image, flag):
+        image_id = self._holder(image) if flag else self._image(image, lambda each: each["hold"])
+        return await self._change(image_id, hold=flag)
+
+    async def make_private(self, image, flag):
+        return await self._change(self._holder(image), labels={"private": flag})
+
+    async def delete_original(self, image):
+        image_id = self._image(image, lambda each: each["result"] and not each["original_deleted_at"])
+        outcome = await self.stores.delete_originals([image_id])
+        return shown.images(outcome.images), outcome.skipped
+
+    async def restore_original(self, image, quota, often):
+        if often:
+            await self.finish_deletions()
+        image_id = self._image(image, lambda each: each["original_deleted_at"])
+        restored = await self.stores.restore_original(image_id, quota)
+        if restored:
+            self.memory.removed.discard(f"RAW/{image_id}")
+        return shown.image(restored)
+
     async def hide_file(self, image, often):
         if found := await self.stores.get(self._image(image)):
             sha256 = found.sha256 if often else None
@@ -303,6 +346,7 @@ class Driver:
         await self.stores.make_all_due()
         objects = Objects(self.memory.results)
         await finish_due_deletions(replace(self.ports, blobs=objects))
+        self.memory.removed |= objects.deleted
         return objects.deleted
 
     # Renditions

@@ -1,5 +1,7 @@
 """What holds after each step of every history, and how two runs of a history are compared."""
 
+from itertools import pairwise
+
 
 def check_versions(observations):
     """A version never goes back, and never repeats for another state. ETags and caches rely on that."""
@@ -53,7 +55,45 @@ def check_events(observations):
         before = after
 
 
+def check_holds(observations):
+    """No held file is ever missing, and only its end takes a hold away. A replacement arrives without one."""
+    before = {}
+    for number, seen in enumerate(observations):
+        for image_id, image in seen["images"].items():
+            assert image_id in before or not image["hold"], f"step {number}: {image_id} has inherited a hold"
+        for image_id, old in before.items():
+            if not old["hold"]:
+                continue
+            new = seen["images"].get(image_id)
+            assert new, f"step {number}: the held {image_id} is gone"
+            assert new["hold"] or seen["call"] == "hold", f"step {number}: {image_id} has lost its hold"
+            if not old["original_deleted_at"]:
+                is_kept = not new["original_deleted_at"] and f"RAW/{image_id}" not in seen["removed"]
+                assert is_kept, f"step {number}: the held {image_id} has lost its original"
+        before = seen["images"]
+
+
+def check_only_copies(observations):
+    """A finished picture of an image without its original is never freed."""
+    for number, (before, seen) in enumerate(pairwise(observations), start=1):
+        for job_id, job in before["jobs"].items():
+            image_id = job["image_id"]
+            if job["result"] and before["images"][image_id]["original_deleted_at"] and image_id in seen["images"]:
+                where = f"step {number}: {job_id} of {image_id}"
+                assert seen["jobs"].get(job_id, {}).get("result") == job["result"], f"{where} is freed"
+                assert f"PROCESSED/{job['result']['key']}" not in seen["removed"], f"{where} has lost its file"
+
+
+def check_quotas(observations):
+    """The quota equals what is stored."""
+    for number, seen in enumerate(observations):
+        assert [each["stored_bytes"] for each in seen["usage"]] == seen["stored_bytes"], f"step {number}"
+
+
 def check_promises(observations):
+    check_holds(observations)
+    check_only_copies(observations)
+    check_quotas(observations)
     check_versions(observations)
     check_fences(observations)
     check_remakes(observations)

@@ -14,6 +14,7 @@ from common.domain.images.key_state import key_fields
 OF_UPLOAD = (
     *("id", "owner", "filename", "content_type", "size_bytes", "sha256", "width", "height", "request_id"),
     *("known_frames", "pages", "duration", "tags", "metadata", "focus", "replaces"),
+    *("hold", "private", "original_deleted_at"),
 )
 OF_IMAGE = ("priority", "status", "failure", "completed_at", "processing", "attempts", "result", "kept_placeholder")
 OF_RENDITION = (

@@ -125,13 +125,19 @@ CALLS = {
     "remake": (14, "image name processing priority rarely hours quota"),
     "free_rendition": (2, "image name often"),
     "repair": (3, "job flag rarely"),
+    "hold": (3, "image flag"),
+    "make_private": (2, "image flag"),
+    "delete_original": (5, "image"),
+    "restore_original": (1.5, "image quota often"),
     "erase": (0.15, "owner limit"),
 }
 
 
-def history(seed, length):
+def history(seed, length, favoured=()):
     """Each history favours some calls, which reaches states that an even mix rarely does."""
     random = Random(seed)
-    weights = [weight * random.choice([0.3, 1, 1, 2]) for weight, _ in CALLS.values()]
+    weights = [
+        weight * (6 if name in favoured else random.choice([0.3, 1, 1, 2])) for name, (weight, _) in CALLS.items()
+    ]
     names = ["upload"] * 3 + random.choices(list(CALLS), weights, k=length - 3)
     return [Step(name, {each: VALUES[each](random) for each in CALLS[name][1].split()}) for name in names]

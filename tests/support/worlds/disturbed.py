@@ -13,6 +13,7 @@ from common.ports import Ports
 PORTS = (
     *("images", "renditions", "remakes", "keys", "catalog", "jobs", "dispatch", "tickets", "upkeep"),
     "ownership",
+    "originals",
     "retention",
     "health",
     "blobs",

@@ -20,7 +20,7 @@ from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.get_image import get_image
 from tests.support.rows.caches import known
-from tests.support.worlds.world import ADMIN, STALE, World, rendered
+from tests.support.worlds.world import ADMIN, ALICE, BOB, STALE, World, rendered
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
 from worker.upkeep.find_stranded_jobs import find_stranded_jobs
 from worker.upkeep.sweep import sweep
@@ -43,6 +43,8 @@ STEP = timedelta(seconds=31)
 class Promises:
     """The client was told of `accepted`, with what was uploaded, and `deleted`; `doomed` may be deleted.
 
+    An admin was told of a hold on each of `held`, and hasn't asked to end it since.
+
     An operator may have sent any image again where `is_redriven`. A good picture may fail only where so many of its
     attempts ended without its fault as `retry` allows.
     """
@@ -54,7 +56,9 @@ class Promises:
         self.accepted: dict[UUID, bytes] = {}
         self.deleted: set[UUID] = set()
         self.doomed: set[UUID] = set()
+        self.held: set[UUID] = set()
         self.is_redriven = False
+        self._only_copies: dict[UUID, Job] = {}
         self._shown: dict[UUID, Image] = {}
 
     async def read(self, image_id: UUID) -> Image | None:
@@ -72,6 +76,25 @@ class Promises:
         assert before is None or image.version > before.version or image == before, f"{before} and then {image}"
         self._shown[image_id] = image
         return image
+
+    def check_kept_files(self) -> None:
+        """No held file is ever missing, and no finished picture of an image without its original is freed."""
+        uploads = self.world.images.uploads
+        objects = self.world.blobs.objects
+        for image_id in self.held:
+            assert uploads[image_id].hold
+        for upload in uploads.values():
+            if upload.hold and upload.has_original:
+                assert (Bucket.RAW, upload.raw_key) in objects, "a held file is missing"
+
+        jobs = {job_id: row.job for job_id, row in self.world.images.rows.items()}
+        for job_id, before in self._only_copies.items():
+            if before.image_id in uploads and not uploads[before.image_id].has_original:
+                assert jobs[job_id].rendition.result == before.rendition.result
+                assert (Bucket.PROCESSED, before.rendition.result.key) in objects, "an only copy is missing"
+        self._only_copies = {
+            job_id: job for job_id, job in jobs.items() if job.rendition.result and not job.original.has_original
+        }
 
     def check_history(self) -> None:
         for states in self.world.images.history.values():
@@ -105,6 +128,7 @@ class Promises:
             await self.world.work(self.retry)
             await self.check_readers_see_the_rows()
             self.check_history()
+            self.check_kept_files()
             if not self.world.images.deletions and not any(row.due for row in self.world.images.rows.values()):
                 return
         raise AssertionError(f"not finished: {self.world.images.rows}")
@@ -134,6 +158,7 @@ class Promises:
             assert not await known(world.cache, image_id)
         assert set(world.images.keys.values()) <= world.images.rows.keys(), "a key is stuck"
         await self._check_objects()
+        await self._check_quotas()
 
     def _check_final(self, job: Job, content: bytes) -> None:
         rendition = job.rendition
@@ -151,11 +176,12 @@ class Promises:
         else:
             assert rendition.result
             assert self.world.blobs.objects[Bucket.PROCESSED, rendition.result.key] == rendered(content)
-            assert self.world.blobs.objects[Bucket.RAW, job.original.raw_key] == content
+            if job.original.has_original:
+                assert self.world.blobs.objects[Bucket.RAW, job.original.raw_key] == content
 
     async def _check_objects(self) -> None:
         rows = [row.job for row in self.world.images.rows.values()]
-        named = {(Bucket.RAW, image.original.raw_key) for image in rows}
+        named = {(Bucket.RAW, image.original.raw_key) for image in rows if image.original.has_original}
         named |= {(Bucket.PROCESSED, image.rendition.result.key) for image in rows if image.rendition.result}
         assert named <= self.world.blobs.objects.keys(), "an object is gone"
 
@@ -164,6 +190,16 @@ class Promises:
 
         await sweep(self.world.ports, timedelta(0), at_once)
         assert {(bucket, key) for bucket, key in self.world.blobs.objects if not parse_key(key)} == named
+
+    async def _check_quotas(self) -> None:
+        """After the sweep, each account's quota equals the bytes of its objects."""
+        owners = {str(job_id): row.job.owner for job_id, row in self.world.images.rows.items()}
+        stored = Counter[str]()
+        for (_, key), content in self.world.blobs.objects.items():
+            if not parse_key(key):
+                stored[owners[key.partition("/")[0]]] += len(content)
+        for owner in (ALICE.subject, BOB.subject):
+            assert (await self.world.images.usage(owner)).stored_bytes == stored[owner]
 
     def letters(self) -> Counter[UUID]:
         """How many dead letters each image has."""

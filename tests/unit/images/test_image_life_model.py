@@ -8,12 +8,14 @@ of real faults are for; and an upload that takes longer than the sweeper's grace
 """
 
 import asyncio
+import os
 import tempfile
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import aclosing, suppress
+from contextlib import aclosing, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
+from random import Random
 from typing import Any
 from uuid import UUID
 
@@ -31,7 +33,8 @@ from hypothesis.stateful import (
 
 from cli.pictures.failed.find_jobs import FailedFilter, find_failed
 from common.adapters.memory import MemoryQueue
-from common.domain.images.image import Priority
+from common.domain.images.change import Change
+from common.domain.images.image import Priority, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import JobMessage
@@ -41,10 +44,16 @@ from common.formats import Limits
 from common.ports import Ports
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.add_rendition import RenditionPolicy, add_rendition
+from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image
+from gateway.images.delete_original import delete_original
 from gateway.images.get_image import get_image
+from gateway.limits import GatewayLimits
+from gateway.uploads.restore_original import undelete_original
+from tests.support.api.gateway import DEFAULTS
 from tests.support.rows.builders import rendition_of
 from tests.support.rows.failed_images import retry_failed
+from tests.support.rows.store_image import file_of
 from tests.support.worlds.job_runner import new_claimer, process_job
 from tests.support.worlds.promises import Promises
 from tests.support.worlds.stepped import Outage, Stepped
@@ -60,7 +69,7 @@ LIMITS = Limits(pixels=10**8, frames=100, total_pixels=10**9, result_bytes=10**9
 RENDITIONS = RenditionPolicy(
     limits=LIMITS, render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE
 )
-CLIENTS = ("client", "another client", "deleting client")
+CLIENTS = ("client", "another client", "deleting client", "restoring client")
 CALLERS = {"client": ALICE, "another client": BOB}
 # Where an invalidation was lost with the cache, an old state may be shown until it expires.
 CACHE_DOUBT = timedelta(minutes=10)
@@ -153,6 +162,10 @@ class Lives(RuleBasedStateMachine):
         return sorted(self.promises.accepted)
 
     @property
+    def without_original(self) -> list[Upload]:
+        return [each for each in self.world.images.uploads.values() if not each.has_original]
+
+    @property
     def busy(self) -> list[Stepped]:
         return [actor for actor in self.actors.values() if not actor.is_over]
 
@@ -215,6 +228,38 @@ class Lives(RuleBasedStateMachine):
                 await add_rendition(ports, requested, name, RENDITIONS)
 
         self.begin("adding client", do)
+
+    @precondition(lambda self: self.images and self.is_free("admin"))
+    @rule(which=anything, hold=st.sampled_from([True, True, False]), private=st.booleans())
+    def hold_or_release(self, which: int, *, hold: bool, private: bool) -> None:
+        image_id = self.images[which % len(self.images)]
+        change = Change(hold=hold, labels={"private": private})
+        if not hold:
+            self.promises.held.discard(image_id)
+
+        async def do(ports: Ports) -> None:
+            await change_image(ports, GatewayLimits(DEFAULTS), ADMIN, await get_image(ports, ADMIN, image_id), change)
+            if hold:
+                self.promises.held.add(image_id)
+
+        self.begin("admin", do)
+
+    @precondition(lambda self: self.images and self.is_free("thrifty client"))
+    @rule(which=anything, is_patient=st.booleans())
+    def delete_original(self, which: int, *, is_patient: bool) -> None:
+        image_id = self.images[which % len(self.images)]
+        if is_patient and not self.outages:
+            self.run(self.world.work())
+        self.begin("thrifty client", lambda ports: delete_original(ports, ADMIN, image_id))
+
+    @precondition(lambda self: self.without_original and self.is_free("restoring client"))
+    @rule(which=anything)
+    def bring_original_back(self, which: int) -> None:
+        upload = self.without_original[which % len(self.without_original)]
+        file = file_of(upload, self.promises.accepted[upload.id])
+        self.begin(
+            "restoring client", lambda ports: undelete_original(ports, upload, file, RENDITIONS, None, nullcontext)
+        )
 
     @precondition(lambda self: self.world.lossy.messages)
     @rule(name=st.sampled_from(["worker", "another worker"]), which=anything)
@@ -345,6 +390,10 @@ class Lives(RuleBasedStateMachine):
 
     @rule(time=times)
     def let_pass(self, time: timedelta) -> None:
+        if time >= LEASE and any(each["original_of"] for each in self.world.images.deletions.values()):
+            # No request to remove an original outlasts its lease.
+            for name in self.actors.keys() & {"thrifty client", "restoring client", "deleter", "sweeper"}:
+                self.run(self.actors[name].finish())
         self.world.let_pass(time)
         if self.busy:
             # Whoever stood still before it wrote to the cache may bring back for a few seconds what the cache has
@@ -358,6 +407,7 @@ class Lives(RuleBasedStateMachine):
     def every_life_is_in_order(self) -> None:
         self.time += 1
         self.promises.check_history()
+        self.promises.check_kept_files()
         if "cache" in self.outages:
             self.cache_doubted_until = self.world.now + CACHE_DOUBT
         if self.world.now < self.cache_doubted_until:
@@ -408,3 +458,39 @@ class Lives(RuleBasedStateMachine):
 @pytest.mark.parametrize("lives", [10, pytest.param(25, marks=pytest.mark.slow)])
 def test_whatever_happens_in_any_order_every_image_ends_once(lives: int) -> None:
     run_state_machine_as_test(Lives, settings=settings(max_examples=lives, stateful_step_count=80, deadline=None))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(int(os.environ.get("LIFE_SEEDS", "24"))))
+def test_holds_and_deletions_of_one_original_overlap_in_any_order(seed: int) -> None:
+    """The lives above rarely get that far, so these begin with an image that has just lost its original."""
+    dice = Random(seed)
+    lives = Lives()
+    beginnings = {
+        "admin": lambda: lives.hold_or_release(0, hold=dice.random() < 0.6, private=dice.random() < 0.5),
+        "thrifty client": lambda: lives.delete_original(0, is_patient=True),
+        "restoring client": lambda: lives.without_original and lives.bring_original_back(0),
+        "adding client": lambda: lives.add_rendition(0, 9, dice.choice([None, "a"])),
+        "deleting client": lambda: dice.random() < 0.1 and lives.delete(0),
+        "deleter": lambda: (lives.let_pass(timedelta(seconds=11)), lives.finish_deletions()),
+    }
+    try:
+        lives.begin_with_an_image(b"good")
+        lives.delete_original(0, is_patient=True)
+        while not lives.without_original:
+            assert lives.busy
+            lives.go_on(0, 1, is_watched=False)
+
+        for _ in range(150):
+            name = dice.choice(list(beginnings))
+            if lives.is_free(name):
+                if dice.random() < 0.4:
+                    beginnings[name]()
+            elif dice.random() < 0.03:
+                lives.run(lives.actors[name].kill())
+            else:
+                for _ in range(dice.choice([1, 1, 3])):
+                    lives.run(lives.actors[name].step())
+                    lives.promises.check_kept_files()
+    finally:
+        lives.teardown()
