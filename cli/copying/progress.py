@@ -26,8 +26,8 @@ class Progress:
         if time.monotonic() >= self._next:
             self._print()
 
-    def note_lost(self, name: str, *, is_result: bool) -> None:
-        if is_result:
+    def note_lost(self, name: str, *, is_remakable: bool) -> None:
+        if is_remakable:
             self._lost_results += 1
         self.problems += 1
         if self.problems <= NAMED_PROBLEMS:

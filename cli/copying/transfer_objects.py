@@ -61,7 +61,7 @@ async def transfer_objects(blobs: BlobStore, data: Path, snapshot: Snapshot, *, 
             if not is_stored and not server_used_bucket:
                 is_stored = await _upload(blobs, stored, data)
             if not is_stored and stored.is_required:  # A cached object isn't required.
-                progress.note_lost(str(stored), is_result=stored.bucket is Bucket.PROCESSED)
+                progress.note_lost(str(stored), is_remakable=stored.is_remakable)
         progress.advance()
 
     while batch := list(islice(items, BATCH_SIZE)):

@@ -69,6 +69,21 @@ def test_only_a_start_with_a_new_database_warns(start, tmp_path):
     assert "restore a backup" in start(tmp_path / "dta")
 
 
+def test_a_backup_has_the_results_of_an_image_without_its_original(data, tmp_path):
+    image_id = data.add(b"one")
+    assert command(data.path, "backup", "copy").returncode == 0
+    data.run(lambda _, ports: ports.originals.delete_originals([image_id]))
+    (data.path / f"blobs/raw-images/{image_id}").unlink()
+
+    assert command(data.path, "backup", "copy").returncode == 0
+    [result] = files_in(tmp_path / "copy/blobs")
+    assert result.startswith(f"processed-images/{image_id}/")
+
+    (data.path / "blobs" / result).unlink()
+    lost = command(data.path, "backup", "other")
+    assert (lost.returncode, result in lost.stderr, "--repair" in lost.stderr) == (1, True, False)
+
+
 def test_start_warns_of_a_transferred_folder(start, data):
     assert "was transferred" not in start(data.path)
     (data.path / "transferred").touch()

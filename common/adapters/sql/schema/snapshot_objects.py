@@ -17,6 +17,8 @@ from common.domain.accounts.ticket import INCOMING
 from common.domain.sources.variant import VariantId
 from common.ports.blob_store import Bucket
 
+_HAS_ORIGINAL = "NOT deleted AND original_deleted_at IS NULL"
+
 
 class StoredObject(NamedTuple):
     """An object that a snapshot's rows refer to.
@@ -24,6 +26,7 @@ class StoredObject(NamedTuple):
     Attributes:
         size_bytes: None for the file of a direct upload, which may not have been sent.
         is_cache: A source can make the object again. So it may be lost, or exist only in the source's folder.
+        is_remakable: It is a result whose image has its original.
     """
 
     bucket: Bucket
@@ -32,6 +35,7 @@ class StoredObject(NamedTuple):
     sha256: str
     content_type: str
     is_cache: bool = False
+    is_remakable: bool = False
 
     @property
     def is_required(self) -> bool:
@@ -51,7 +55,8 @@ def count_objects(snapshot: Snapshot) -> int:
     """Returns how many objects `list_objects` yields."""
     results = snapshot.query_number("SELECT count(*) FROM renditions WHERE result_key IS NOT NULL")
     direct_uploads = snapshot.query_number("SELECT count(*) FROM tickets WHERE sha256 IS NOT NULL")
-    return snapshot.count_images() + results + direct_uploads
+    originals = snapshot.query_number(f"SELECT count(*) FROM images WHERE {_HAS_ORIGINAL}")  # noqa: S608 - no input
+    return originals + results + direct_uploads
 
 
 def has_object(snapshot: Snapshot, bucket: Bucket, key: str) -> bool:
@@ -63,7 +68,7 @@ def has_object(snapshot: Snapshot, bucket: Bucket, key: str) -> bool:
     elif key.startswith(INCOMING):
         rows = snapshot.query("SELECT 1 FROM tickets WHERE id = ? AND sha256 IS NOT NULL", row_id)
     else:
-        rows = snapshot.query("SELECT 1 FROM images WHERE id = ? AND NOT deleted", row_id)
+        rows = snapshot.query(f"SELECT 1 FROM images WHERE id = ? AND {_HAS_ORIGINAL}", row_id)  # noqa: S608 - no input
     return rows.fetchone() is not None
 
 
@@ -78,7 +83,7 @@ def _list_originals(snapshot: Snapshot) -> Iterator[StoredObject]:
     subquery = unpinned_copies.compile(dialect=sqlite.dialect(), compile_kwargs={"literal_binds": True})
     rows = snapshot.query(
         f"SELECT id, size_bytes, sha256, content_type, id IN ({subquery}) "  # noqa: S608 - no input
-        "FROM images NOT INDEXED WHERE NOT deleted"
+        f"FROM images NOT INDEXED WHERE {_HAS_ORIGINAL}"
     )
     for image_id, size_bytes, sha256, content_type, is_cache in rows:
         yield StoredObject(Bucket.RAW, str(UUID(image_id)), size_bytes, sha256, content_type, is_cache)
@@ -86,11 +91,12 @@ def _list_originals(snapshot: Snapshot) -> Iterator[StoredObject]:
 
 def _list_results(snapshot: Snapshot) -> Iterator[StoredObject]:
     rows = snapshot.query(
-        "SELECT result_key, result_size_bytes, result_sha256, result_content_type, by_source "
+        "SELECT result_key, result_size_bytes, result_sha256, result_content_type, by_source, "
+        "(SELECT original_deleted_at IS NULL FROM images WHERE images.id = image_id) "
         "FROM renditions WHERE result_key IS NOT NULL"
     )
-    for key, size_bytes, sha256, content_type, is_cache in rows:
-        yield StoredObject(Bucket.PROCESSED, key, size_bytes, sha256, content_type, is_cache)
+    for key, size_bytes, sha256, content_type, is_cache, is_remakable in rows:
+        yield StoredObject(Bucket.PROCESSED, key, size_bytes, sha256, content_type, is_cache, is_remakable)
 
 
 def _list_direct_uploads(snapshot: Snapshot) -> Iterator[StoredObject]:
