@@ -50,6 +50,7 @@ from gateway.sources.routes.purges import purges_router
 from gateway.state import Gateway, gateway_of
 from gateway.takedowns.routes import takedowns_router
 from gateway.tickets.routes.direct_uploads import direct_uploads_router
+from gateway.tickets.routes.results import results_router
 from gateway.tickets.routes.tickets import tickets_router
 from gateway.uploads.routes import uploads_router
 from gateway.webhooks.routes import webhooks_router
@@ -71,6 +72,7 @@ ROUTERS = (
     listing_router,
     tickets_router,
     direct_uploads_router,
+    results_router,
     processing_router,
     events_router,
     webhooks_router,

@@ -110,6 +110,8 @@ class Client:
     upload_direct = _blocking(Operations.upload_direct)
     begin_upload = _blocking(Operations.begin_upload)
     complete_upload = _blocking(Operations.complete_upload)
+    send_file = _blocking(Operations.send_file)
+    add_without_original = _blocking(Operations.add_without_original)
     import_url = _blocking(Operations.import_url)
     create_ticket = _blocking(Operations.create_ticket)
     delete_ticket = _blocking(Operations.delete_ticket)

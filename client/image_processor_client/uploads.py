@@ -27,6 +27,7 @@ from image_processor_client.service import Service
 
 TICKETS = "/api/v1/tickets"
 UPLOADS = "/api/v1/uploads"
+WITHOUT_ORIGINAL = "/api/v1/images-without-original"
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 # The default of the service's setting MAX_UPLOAD_BYTES. The operator may have changed it. Then the service refuses the
 # wrong way of uploading, and its error's `send_to` names the route to use instead.
@@ -266,6 +267,22 @@ class Uploads:
         headers = {IDEMPOTENCY_HEADER: idempotency_key} if idempotency_key else {}
         headers |= request_id_header(request_id)
         return cast(Image, await self._service.request_json("POST", address, headers=headers))
+
+    async def send_file(self, picture: Picture) -> str:
+        """Sends a finished picture for `add_without_original`, and returns the id of its direct upload."""
+        async with self._service.file_turn():
+            with opened(picture) as (name, file):
+                return await self._send_direct(file, name, {"processing": "none"}, None)
+
+    async def add_without_original(self, /, pictures: Mapping[str, str], **fields: Any) -> Image:
+        """Adds an image whose original was deleted, as the import of an export does. Repeating the call is harmless.
+
+        Args:
+            pictures: For the steps of each picture, the id that `send_file` has returned within the last hour.
+            fields: The other fields of `POST /api/v1/images-without-original`, such as `renditions` and `sha256`.
+        """
+        body = request_fields(pictures=pictures, **fields)
+        return cast(Image, await self._service.request_json("POST", WITHOUT_ORIGINAL, json=body))
 
     async def _upload_preferring_form(self, upload: _Upload) -> Image:
         """Sends a form, and falls back on a direct upload if the service or a proxy finds the form too large."""

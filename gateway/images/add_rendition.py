@@ -50,6 +50,7 @@ class RenditionPolicy:
     `auto_jxl`: `format:auto` may choose JPEG XL. `keeps_credit`: variants keep their authors and copyright.
     `has_face_models`: says whether the worker has them. None if workers run elsewhere, where only they know.
     `missing_formats`: those whose extra the worker lacks. Empty if workers run elsewhere.
+    `private_uploads`: a new upload is private unless it says otherwise.
     """
 
     limits: Limits
@@ -62,6 +63,7 @@ class RenditionPolicy:
     missing_formats: frozenset[Format] = frozenset()
     auto_jxl: bool = False
     keeps_credit: bool = False
+    private_uploads: bool = False
 
 
 def check_models(steps: Processing, policy: RenditionPolicy) -> None:

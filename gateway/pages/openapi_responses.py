@@ -33,6 +33,10 @@ OWN = {
         "not-uploaded key-taken hidden-file too-large unsupported-media-type invalid-processing quota-exceeded "
         "ticket-expired trashed-file would-uncover"
     ),
+    "add_without_original": (
+        "not-found not-uploaded key-taken hidden-file too-large unsupported-media-type invalid-processing "
+        "quota-exceeded ticket-expired too-many-renditions trashed-file would-uncover"
+    ),
     "read_image": _UNMADE,
     "read_content": _UNMADE,
     "read_rendition": _UNMADE,
@@ -74,7 +78,7 @@ NEEDING_ORIGINAL = (
     "complete_upload",
     "retry_one_image",
 )
-WITH_LOCATION = ("upload_image", "upload_by_ticket", "complete_upload", "create_webhook")
+WITH_LOCATION = ("upload_image", "upload_by_ticket", "complete_upload", "add_without_original", "create_webhook")
 WAITING = (
     "read_image",
     "read_status",

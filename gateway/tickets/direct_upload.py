@@ -62,18 +62,18 @@ async def complete_direct_upload(
 
     Raises ImageNotFound, NotUploaded, TicketExpired if it was deleted, and what `accept_upload` does.
     """
-    ticket = await _find(ports, limits, caller, upload_id)
+    ticket = await find_direct_upload(ports, limits, caller, upload_id)
     if ticket.is_used_up:
         image = await _image_of(ports, limits, caller, ticket)
         return await _complete_again(ports, limits, policy, ticket, image, caller.actor)
     try:
         image = await _accept(ports, limits, policy, ticket, idempotency_key, request_id, caller.actor)
     except UnsupportedMedia, TooLarge, InvalidProcessing:
-        await _remove_incoming(ports, limits, ticket)
+        await remove_incoming(ports, limits, ticket)
         raise
     except (BlobNotFound, TicketExpired, QuotaExceeded) as error:
         # Another request may have completed it meanwhile.
-        if (ticket := await _find(ports, limits, caller, upload_id)).is_used_up:
+        if (ticket := await find_direct_upload(ports, limits, caller, upload_id)).is_used_up:
             image = await _image_of(ports, limits, caller, ticket)
             if isinstance(error, QuotaExceeded) and not image.has_original:
                 raise  # the ticket was used for the image whose original has no room
@@ -81,11 +81,12 @@ async def complete_direct_upload(
         if isinstance(error, BlobNotFound):
             raise NotUploaded("The file isn't there. Send it to upload.url, and then complete the upload.") from None
         raise
-    await _remove_incoming(ports, limits, ticket)
+    await remove_incoming(ports, limits, ticket)
     return image
 
 
-async def _find(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: UUID) -> Ticket:
+async def find_direct_upload(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: UUID) -> Ticket:
+    """Returns a direct upload that is open or completed. Raises ImageNotFound and TicketExpired."""
     with limits.paid_by(caller.payer):
         ticket = await ports.tickets.ticket(upload_id)
     if ticket and ticket.is_direct and caller.may_see(ticket.owner):
@@ -109,7 +110,7 @@ async def _complete_again(
 ) -> Image:
     """If the incoming file is still there, an earlier request may have ended before it had restored the original."""
     with suppress(BlobNotFound, TooLarge):
-        async with _fetched(ports, limits, policy, ticket, None) as file:
+        async with fetched_file(ports, limits, policy, ticket, None) as file:
             if file.sha256 == image.sha256:
                 transfer_slot = partial(limits.transfers.slot, Payer(ticket.owner))
                 rules = policy.renditions
@@ -118,7 +119,7 @@ async def _complete_again(
                 else:
                     restored = await restore_original(ports, image, file, rules.stale_after, transfer_slot())
                 image = restored or image
-        await _remove_incoming(ports, limits, ticket)
+        await remove_incoming(ports, limits, ticket)
     return image
 
 
@@ -163,10 +164,10 @@ async def _accept(
         with suppress(UnsupportedMedia):  # perhaps only because the head is too short
             return await accept(stored(head.content))
         if size_bytes > LONG_HEAD_BYTES:
-            async with _fetched(ports, limits, policy, ticket, range(LONG_HEAD_BYTES)) as file:
+            async with fetched_file(ports, limits, policy, ticket, range(LONG_HEAD_BYTES)) as file:
                 with suppress(UnsupportedMedia):
                     return await accept(stored(file.content))
-    async with _fetched(ports, limits, policy, ticket, None) as file:
+    async with fetched_file(ports, limits, policy, ticket, None) as file:
         if (file.size_bytes, file.sha256) != (size_bytes, sha256):
             raise NotUploaded(
                 "The file that was sent isn't the announced one. Send that one, and then complete the upload."
@@ -175,9 +176,10 @@ async def _accept(
 
 
 @asynccontextmanager
-async def _fetched(
+async def fetched_file(
     ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, part: range | None
 ) -> AsyncIterator[ReceivedFile]:
+    """Reads a direct upload's file, or a part of it, into a spool. Raises BlobNotFound and TooLarge."""
     payer = Payer(ticket.owner)
     max_bytes = policy.max_file_bytes
     with limits.spool(payer, len(part) if part else ticket.max_bytes) as spool:
@@ -187,7 +189,7 @@ async def _fetched(
         yield file
 
 
-async def _remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> None:
+async def remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> None:
     with suppress(Unavailable), limits.paid_by(Payer(ticket.owner)):  # then the sweep removes it
         await ports.blobs.delete(Bucket.RAW, ticket.incoming_key)
 
@@ -226,6 +228,6 @@ async def store_announced_file(
     try:
         await ports.accounts.check_writer()
     except AccountErasing:
-        await _remove_incoming(ports, limits, ticket)
+        await remove_incoming(ports, limits, ticket)
         raise
     return ticket

@@ -14,9 +14,10 @@ from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
 
+from common.domain.accounts.payer import Payer
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.added_image import AddedImage
-from common.domain.images.image import IdempotencyKey, Image
+from common.domain.images.image import IdempotencyKey, Image, Upload
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import jobs_of
 from common.domain.processings.processing import DEFAULT
@@ -68,7 +69,7 @@ async def store_upload(
     """
     idempotency_key = _idempotency_key(request, image)
     if request.options.respects_trash:
-        await _check_not_closed(ports, limits, request, image)
+        await check_not_closed(ports, limits, request.payer, image)
 
     with limits.uploads.working():  # The limit on uploads counts these steps as load, but not the wait for the broker.
         async with limits.transfers.slot(request.payer):
@@ -90,8 +91,9 @@ async def store_upload(
     return AcceptedUpload(added.image, is_new=True)
 
 
-async def _check_not_closed(ports: Ports, limits: WorkLimits, request: UploadRequest, image: Image) -> None:
-    with limits.paid_by(request.payer):
+async def check_not_closed(ports: Ports, limits: WorkLimits, payer: Payer, image: Upload) -> None:
+    """Raises FileTrashed if the owner has closed the image's file."""
+    with limits.paid_by(payer):
         if await ports.paths.is_closed(image.owner, image.key, image.sha256):
             raise FileTrashed(
                 "This file was trashed, or it left this key while it was private, had a window or hid something. "

@@ -76,6 +76,10 @@ class KeyRequest:
         """
         image = self.image
         latest = _version_to_compare(holder, waiting)
+        if latest.is_copy and not image.has_original:  # It has no job, at whose end it could take the key.
+            raise KeyTaken(
+                latest.id, f"A source's copy has this key: the image {latest.id}. Delete it, or choose another key."
+            )
         if displaces(latest, image) or (image.is_copy and has_same_file(image, latest)):
             return
         if not displaces(image, latest) and self._repeats(latest):

@@ -4,13 +4,14 @@ A stored rendition and a link always have the point, so that their steps never c
 common/domain/images/focus_followers.py keeps named renditions at the focus.
 """
 
+from collections.abc import Sequence
 from dataclasses import replace
 from decimal import Decimal
 from fractions import Fraction
 
 from common.domain.processings.processing import Processing, check_focus_may_move, follows_focus
 from common.domain.steps import Resize
-from common.domain.steps.arguments import CENTER, Point
+from common.domain.steps.arguments import CENTER, Point, plain
 from common.domain.steps.tracing import Box, moves_of
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
@@ -58,3 +59,9 @@ def _after(earlier: Processing, focus: Point, size: Size) -> Point:
 
 def _thousandths(part: Fraction) -> Decimal:
     return Decimal(round(part * 1000)) / 1000
+
+
+def rounded_focus(point: Sequence[float]) -> tuple[Decimal, Decimal]:
+    """Returns a caller's point as it is stored, with three decimals."""
+    x, y = (Decimal(plain(round(Decimal(str(fraction)), 3))) for fraction in point)
+    return x, y

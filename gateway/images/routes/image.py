@@ -1,7 +1,6 @@
 """Routes of one image: reading its resource, status and bytes, changing it, and deleting it."""
 
 from contextlib import suppress
-from decimal import Decimal
 from functools import partial
 from typing import Annotated, Any, Literal
 
@@ -14,7 +13,7 @@ from common.domain.images.filenames import safe_name
 from common.domain.images.image import Image
 from common.domain.images.label_checks import checked_key, checked_tags, checked_window
 from common.domain.processings import processing
-from common.domain.steps.arguments import plain
+from common.domain.processings.focus import rounded_focus
 from common.errors import InvalidParameter
 from common.formats import Format
 from common.resources import Focus, ImageResource, StatusResource
@@ -267,7 +266,7 @@ def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_curr
     labels = {
         "tags": checked_tags(body.tags or ()),
         "metadata": body.metadata,
-        "focus": (_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
+        "focus": rounded_focus(body.focus) if body.focus else None,
         **checked_window(body.public_from, body.public_until)._asdict(),
         "private": body.private,
     }
@@ -283,10 +282,6 @@ def _change_of(request: Request, body: ImageChange, image: Image, *, is_for_curr
         versions=versions_matched(request),
         is_for_current=is_for_current,
     )
-
-
-def _rounded(fraction: float) -> Decimal:
-    return Decimal(plain(round(Decimal(str(fraction)), 3)))
 
 
 def _content_type(image: Image) -> str:

@@ -716,6 +716,7 @@ APART |= {"jobs.cancel"}
 # If this is lost, the caller gets no link.
 APART |= {"keys.mark_linked"}
 # Each is one statement that can be repeated: see tests/contract/test_hidden_files.py.
+APART |= {"hidden_files.of_file"}
 APART |= {"hidden_files.add_hidden_file", "hidden_files.hidden_file", "hidden_files.remove_hidden_file"}
 APART |= {"hidden_files.list_hidden_files"}
 # These only write rows, in transactions, and can be repeated: see tests/contract/test_takedowns.py.

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields
 from datetime import datetime
-from typing import Any
+from typing import Any, cast
 from uuid import UUID
 
 from common.adapters.sql.columns import Row
@@ -197,6 +197,13 @@ def new_rendition_row(job: Job, image_version: int, *, by_source: bool = False) 
         "remade_at": rendition.remade_at,
         "repair_asked_at": job.repair_asked_at,
     }
+
+
+def finished_rendition_row(job: Job) -> dict[str, Any]:
+    """Returns the columns of a rendition that is added with its result."""
+    no_job = dict.fromkeys(("state", "account", "urgency", "image_version"))
+    outcome = {"outcome": ImageStatus.COMPLETED, **result_columns(cast(Result, job.rendition.result))}
+    return new_rendition_row(job, image_version=0) | no_job | outcome | {"cost": 0}
 
 
 def scheduling_columns(job: Job) -> dict[str, Any]:

@@ -111,7 +111,7 @@ class ImageStore(SlottedStore):
         `key` is the request's Idempotency-Key, not the image's key.
 
         Once this returns, the rows survive any crash. An image without renditions has no job, and is `completed` at
-        once, with its event.
+        once, with its event. So is an image without its original, which needs a `ticket_id` and finished renditions.
 
         If the owner has used `key` in the last 24 hours, and that image isn't deleted, this stores nothing and returns
         that image. Of concurrent calls with the same key, one stores its image.
@@ -389,7 +389,7 @@ class ImageStore(SlottedStore):
             hidden_files.check_not_hidden_file(await find_hidden_file(connection, image, image.replaces))
         if max_stored_bytes is not None:
             await self._quota.commit(connection, image, max_stored_bytes)
-        if image.followers and image.focus:  # it has the focus of the copy that it displaces
+        if image.followers and image.focus and image.has_original:  # it has the focus of the copy that it displaces
             image = (await queue_followers(self._db, connection, image.id, Room())).image
         return AddedImage(image, displaced)
 

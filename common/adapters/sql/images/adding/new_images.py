@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Steps
 from common.adapters.sql.events.tables import EVENTS
-from common.adapters.sql.images.conversions import new_image_row, new_rendition_row
+from common.adapters.sql.images.conversions import finished_rendition_row, new_image_row, new_rendition_row
 from common.adapters.sql.images.hiding.hidden_files import FORBIDDING_ID, file_parameters
 from common.adapters.sql.images.rows import inserting_renditions, new_rendition_rows
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
@@ -35,6 +35,7 @@ class ImageInserter:
     def __init__(self, db: Database) -> None:
         self._db = db
         self._statements: dict[bool, PreparedStatement] = {}
+        self._inserting_alone: PreparedStatement | None = None
         self._inserting_rendition = db.prepared(inserting_renditions(db))
         self._inserting_event = db.prepared(INSERTING_EVENT)
 
@@ -56,13 +57,26 @@ class ImageInserter:
         return await self._db.run(script)
 
     async def try_insert(self, connection: AsyncConnection, image: Image, due_in: timedelta) -> bool:
-        """Does the same in the caller's transaction."""
+        """Does the same in the caller's transaction. Only this takes an image without its original."""
+        if not image.has_original:
+            return await self._try_insert_finished(connection, image)
         parameters = all_parameters(self._db, image, due_in)
         if await self._inserting(parameters).one(connection, parameters) is None:
             return False
         if not self._db.is_postgres:
             for statement, row in self._further_writes(image, due_in):
                 await statement.one(connection, row)
+        return True
+
+    async def _try_insert_finished(self, connection: AsyncConnection, image: Image) -> bool:
+        """Inserts an image whose renditions have their results already, and so no jobs."""
+        parameters = _image_parameters(image)
+        if self._inserting_alone is None:
+            self._inserting_alone = self._db.prepared(_inserting_image(self._db, parameters))
+        if await self._inserting_alone.one(connection, parameters) is None:
+            return False
+        await connection.execute(insert(RENDITIONS), [finished_rendition_row(job) for job in jobs_of(image)])
+        await self._inserting_event.one(connection, completion_event(image))
         return True
 
     def _inserting(self, parameters: Parameters) -> PreparedStatement:
@@ -96,8 +110,7 @@ def completion_event(image: Image) -> dict[str, Any]:
 
 def all_parameters(db: Database, image: Image, due_in: timedelta) -> dict[str, Any]:
     """Returns the parameters of `inserting_all`. On SQLite, it returns only those of the image's own row."""
-    parameters = new_image_row(image) | file_parameters(image, image.replaces)
-    parameters["has_key"] = image.key_state.key is not None
+    parameters = _image_parameters(image)
     if not db.is_postgres:
         return parameters
 
@@ -110,6 +123,12 @@ def all_parameters(db: Database, image: Image, due_in: timedelta) -> dict[str, A
     row["reserved_bytes"] = [job.rendition.expected_bytes for job in jobs]
     row["cost"] = turn_costs(jobs)
     return parameters | _prefixed(RENDITIONS, row) | {"due_in": db.due_in(due_in)}
+
+
+def _image_parameters(image: Image) -> dict[str, Any]:
+    parameters = new_image_row(image) | file_parameters(image, image.replaces)
+    parameters["has_key"] = image.key_state.key is not None
+    return parameters
 
 
 def has_jobs(parameters: Parameters) -> bool:

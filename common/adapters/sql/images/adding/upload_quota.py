@@ -77,4 +77,6 @@ class UploadQuota:
 
 
 def _bytes_of(image: Image) -> int:
+    if not image.has_original:
+        return sum(each.result.size_bytes for each in image.renditions if each.result)
     return image.size_bytes + sum(each.expected_bytes for each in image.renditions)

@@ -52,6 +52,13 @@ class HiddenFileStore(SlottedStore):
         return None if row is None else HiddenFile(**row)
 
     @reads
+    async def of_file(self, owner: str, sha256: str) -> HiddenFile | None:
+        """Returns a record that keeps this file out of the owner's uploads."""
+        result = await self._db.execute(select(HIDDEN_FILES).where(_H.owner == owner, _H.sha256 == sha256).limit(1))
+        row = result.mappings().one_or_none()
+        return None if row is None else HiddenFile(**row)
+
+    @reads
     async def blocking(self, owner: str, key: str) -> HiddenFile | None:
         """Returns the record of a takedown that has blocked the path of this image key."""
         result = await self._db.execute(select(HIDDEN_FILES).where(_H.key == key, _H.owner == owner).limit(1))

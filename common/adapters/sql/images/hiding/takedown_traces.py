@@ -13,6 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.hiding.hidden_files import HAS_HIDDEN_FILE
+from common.adapters.sql.images.joins import of_image
 from common.adapters.sql.images.listing.trash_and_versions import HAS_FORMER_KEY, WENT_ALONG, is_owned_by
 from common.adapters.sql.images.tables import HIDDEN_FILES, IMAGES, IN_TRASH, IS_COPY, RENDITIONS
 from common.adapters.sql.jobs.states import HAS_JOB
@@ -86,13 +87,15 @@ async def marks_in_use(connection: AsyncConnection, image_ids: Collection[UUID])
         return set()
     position = "strpos" if connection.dialect.name == "postgresql" else "instr"
     only_mark = literal_column(_ONLY_MARK.format(position=position), Text)
-    several = select(_R.processing).where(_HAS_MARK, only_mark == "several")
+    # Without its original, a picture is never drawn again. Its steps may also come from an import, unchecked.
+    needs_mark = _HAS_MARK, of_image(_C.original_deleted_at).is_(None)
+    several = select(_R.processing).where(*needs_mark, only_mark == "several")
     awaited = select(_R.remake_processing).where(HAS_JOB, _R.remake_processing.contains("watermark:"))
     unindexed_steps = " ".join(await connection.scalars(union(several, awaited)))
 
     in_use = {image_id for image_id in image_ids if f"watermark:{image_id}" in unindexed_steps}
     for image_id in set(image_ids) - in_use:
-        if await connection.scalar(select(_R.id).where(_HAS_MARK, only_mark == str(image_id)).limit(1)):
+        if await connection.scalar(select(_R.id).where(*needs_mark, only_mark == str(image_id)).limit(1)):
             in_use.add(image_id)
     return in_use
 
