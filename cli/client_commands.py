@@ -246,6 +246,12 @@ def import_(
         bool, typer.Option("--uncover", help="with --replace, also replace pictures that hide an area or faces")
     ] = False,
     include_closed: INCLUDE_CLOSED = False,
+    trust_hiding: Annotated[
+        bool,
+        typer.Option(
+            "--trust-hiding", help="for exported images without an original: their pictures hide what their steps say"
+        ),
+    ] = False,
     encoding: Annotated[
         str | None, typer.Option(metavar="NAME", help="the list's encoding if it isn't UTF-8 or UTF-16, as in cp1252")
     ] = None,
@@ -316,6 +322,7 @@ The old image
         replace=replace,
         uncover=uncover,
         include_closed=include_closed,
+        trust_hiding=trust_hiding,
         opt_ins=extra_file_kinds,
     )
     # A list may give each picture tags of its own, as far as --tag has left room for them.

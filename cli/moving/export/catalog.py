@@ -40,7 +40,9 @@ CREATE TABLE hidden (id PRIMARY KEY, sha256) WITHOUT ROWID;
 CREATE TABLE claims (path PRIMARY KEY, holder) WITHOUT ROWID;
 """
 # The fields of a line that describe the file on disk, not its image.
-_FILE_FIELDS = {"path", "sha256", "content_type", "fingerprint"}
+_FILE_FIELDS = {"path", "sha256", "content_type", "fingerprint", "deleted_original", "pictures"}
+# The fields by which a line says what its pictures are. They can't change without the files.
+_STEP_FIELDS = {"renditions", "hides", "focus_processings", "first_rendition", "first_processing"}
 _TABLES = {MANIFEST: "files", EARLIER: "earlier", PENDING: "pending"}
 
 
@@ -100,10 +102,11 @@ class Catalog:
         """Notes that an exported image is only outside the filters."""
         self._db.execute("INSERT OR IGNORE INTO unselected VALUES (?)", (image_id,))
 
-    def update_window(self, line: Line, image: Image) -> None:
-        """Gives an unselected image's line its present window, so that an import shows it no longer than its owner."""
-        window = {"public_from": image.get("public_from"), "public_until": image.get("public_until")}
-        updated = Line.model_validate(line.model_dump() | window)
+    def update_protections(self, line: Line, image: Image) -> None:
+        """Gives an unselected image's line its present window, `private` and `hold`, so that an import keeps those."""
+        names = ("public_from", "public_until", "private")
+        present = {name: image.get(name) for name in names} | {"hold": bool(image.get("hold"))}
+        updated = Line.model_validate(line.model_dump() | present)
         self._db.execute("UPDATE files SET line = ? WHERE id = ?", (updated.model_dump_json(), line.id))
 
     def would_lose_all(self) -> bool:
@@ -155,7 +158,8 @@ class Catalog:
         self._db.execute("UPDATE files SET key = NULL WHERE id IN (SELECT id FROM selected)")
         for line in self.selected():
             if existing := self._line_from_earlier_run(line):
-                self.record(line.model_copy(update=existing.model_dump(include=_FILE_FIELDS)))
+                kept = _FILE_FIELDS | _STEP_FIELDS if existing.deleted_original else _FILE_FIELDS
+                self.record(line.model_copy(update={name: getattr(existing, name) for name in kept}))
 
     def claim_existing_paths(self) -> None:
         """Reserves the paths of the manifest's files, so that new files don't take them."""
@@ -209,10 +213,27 @@ class Catalog:
             is_another_image = old.id != line.id and old.labels != line.labels
             if old.path != line.path or is_another_image:
                 self._store_line("earlier", old)
+            elif old.pictures:
+                self._retire_dropped_pictures(old, line)
+        if line.pictures:
+            self._take_back_earlier_pictures(line)
         self._db.execute(
             "DELETE FROM earlier WHERE path = ? AND (sha256 != ? OR id = ?)", (line.path, line.sha256, line.id)
         )
         self._store_line("files", line)
+
+    def _take_back_earlier_pictures(self, line: Line) -> None:
+        """Takes the line's pictures out of EARLIER, where a stopped run or the trash has put them. Others stay."""
+        for old in list(self._query_lines("earlier WHERE path = ? AND id = ?", line.path, line.id)):
+            self._retire_dropped_pictures(old, line)
+        self._db.executemany("DELETE FROM earlier WHERE path = ?", [(each.path,) for each in line.pictures])
+
+    def _retire_dropped_pictures(self, old: Line, new: Line) -> None:
+        """Lists in EARLIER the files of the pictures that an image without its original no longer has."""
+        dropped = {each.path for each in old.pictures} - {each.path for each in new.pictures}
+        for file_line in old.file_lines() if dropped else ():
+            if file_line.path in dropped:
+                self._store_line("earlier", file_line)
 
     def record_earlier(self, line: Line) -> None:
         """Adds a line to EARLIER, unless the manifest has this image at this path."""

@@ -18,6 +18,7 @@ from cli.messages import RequestFailed, WrongUsage, printable
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.destinations import Destination, has_file, open_destination, skipping_bad_name
 from cli.moving.export.export_files import ExportRun
+from cli.moving.export.export_results import results_of
 from cli.moving.export.hidden_files import mark_hidden_files
 from cli.moving.export.unselected import check_same_service, examine_unselected, existing_image, is_replaced
 from cli.moving.importing.exports.manifest import EARLIER, MANIFEST, PENDING, Line, read_manifest
@@ -119,6 +120,9 @@ async def _load_unlisted_files(destination: Destination, catalog: Catalog) -> No
 async def _record_if_written(destination: Destination, catalog: Catalog, pending: Line) -> None:
     """Records a file that a stopped run had planned, if that run wrote the file but didn't save the manifest."""
     manifest_line = catalog.line_at(pending.path)
+    if pending.deleted_original:
+        await _record_written_pictures(destination, catalog, pending, manifest_line)
+        return
     if manifest_line and manifest_line.sha256 == pending.sha256:
         return
     if not await has_file(destination, pending):
@@ -127,6 +131,15 @@ async def _record_if_written(destination: Destination, catalog: Catalog, pending
         catalog.record(pending)
     else:
         catalog.record_earlier(pending)
+
+
+async def _record_written_pictures(
+    destination: Destination, catalog: Catalog, pending: Line, manifest_line: Line | None
+) -> None:
+    listed = {each.path for each in manifest_line.pictures} if manifest_line else set()
+    for line in pending.file_lines():
+        if line.path not in listed and await has_file(destination, line):
+            catalog.record_earlier(line)
 
 
 async def _select_images(client: AsyncClient, catalog: Catalog, selection: Selection, tally: Tally) -> None:
@@ -202,4 +215,9 @@ def _line_of(image: Image, rendition: str | None) -> Line:
         result = image["renditions"][exported]["result"] if exported in steps else None
         line.sha256 = result["sha256"] if result else ""
         line.content_type = result["content_type"] if result else ""
+    elif image.get("original_deleted_at"):
+        line.deleted_original, line.pictures = results_of(image)
+        # The line must name the steps that made each picture.
+        line.renditions = {name: details["processing"] for name, details in image["renditions"].items()}
+        line.first_processing = image["processing"] if first else ""
     return line

@@ -25,6 +25,7 @@ import typer
 from cli.messages import counted
 from cli.moving.export.catalog import Catalog
 from cli.moving.export.destinations import Destination, has_file, skipping_bad_name
+from cli.moving.export.export_results import WRONG_CHECKSUM, export_pictures
 from cli.moving.export.hidden_files import name_hidden_files
 from cli.moving.export.paths import fallback_paths_for, paths_for
 from cli.moving.importing.entry import BadFile
@@ -152,7 +153,7 @@ class ExportRun:
                 self.tally.count("failed", name, str(error))
             else:
                 if status:
-                    has_fallback_path = line.key and line.path.startswith(line.id)
+                    has_fallback_path = line.key and line.path.startswith(line.id) and not line.deleted_original
                     self.tally.count(status, name, f"saved as {line.path}" if has_fallback_path else "")
 
     async def _raise_if_service_is_down(self) -> None:
@@ -164,6 +165,9 @@ class ExportRun:
 
         The unselected image's line loses the key, and keeps its other labels.
         """
+        if old.deleted_original:  # Its pictures aren't at its key.
+            self.catalog.record(old.model_copy(update={"key": None}))
+            return
         with skipping_bad_name():
             if not await has_file(self.destination, old) or not await self._copy_aside(old):
                 return
@@ -181,6 +185,9 @@ class ExportRun:
             raise BadFile(
                 f"It has no finished rendition {line.rendition}. Make it with `image-processor renditions update`."
             )
+        if line.deleted_original:
+            self._plan_pictures(line)
+            return None
         for path in chain(self._inherited_paths(line), paths_for(line)):
             line.path = path
             with skipping_bad_name():
@@ -195,6 +202,13 @@ class ExportRun:
                     return None
         raise BadFile(_NO_FREE_PATH)
 
+    def _plan_pictures(self, line: Line) -> None:
+        """Reserves the folder of an image without its original, and queues its pictures."""
+        [line.path] = paths_for(line)
+        if not self.catalog.claim(line.path, line):
+            raise BadFile(_NO_FREE_PATH)
+        self.catalog.record_pending(line)
+
     def _inherited_paths(self, line: Line) -> list[str]:
         """Returns the path that a keyless image's file already has under another id, in a list of one or none.
 
@@ -203,6 +217,8 @@ class ExportRun:
         """
         manifest_line = self.catalog.line_of_image(line.id)
         if line.key or manifest_line is None or manifest_line.sha256 != line.sha256:
+            return []
+        if manifest_line.deleted_original:
             return []
         if not stays_inside(manifest_line.path) or manifest_line.path.startswith(line.id):
             return []
@@ -253,17 +269,23 @@ class ExportRun:
 
     async def _download(self, line: Line) -> str:
         """Downloads the line's file, checks its checksum, stores it, and returns its status for the tally."""
+        if line.deleted_original:
+            return await self._download_pictures(line)
         file = self._scratch_file()
         try:
             await self.client.save(line.id, file, line.exported_name, original=not line.rendition)
             if await asyncio.to_thread(sha256_of, file) != line.sha256:
-                raise BadFile(
-                    "It doesn't match its checksum. If that happens again, run `image-processor verify --read-data`."
-                )
+                raise BadFile(WRONG_CHECKSUM)
             await self._store_download(file, line)
         finally:
             file.unlink(missing_ok=True)
         return "copied"
+
+    async def _download_pictures(self, line: Line) -> str:
+        """Does the same for an image without its original. Its line changes only once all its pictures are there."""
+        has_written = await export_pictures(self.client, self.destination, line, self.catalog.line_at(line.path))
+        self.catalog.record(line)
+        return "copied" if has_written else "there already"
 
     async def _store_download(self, file: Path, line: Line) -> None:
         """Stores a download at its planned path, or else at a fallback path, and adds it to the manifest."""

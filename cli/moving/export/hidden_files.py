@@ -32,12 +32,13 @@ async def _uploads_of(client: AsyncClient, owner: str | None, sha256: str) -> As
 async def name_hidden_files(destination: Destination, catalog: Catalog, tally: Tally) -> None:
     """Counts each hidden file in the destination as a failure, and drops the lines of those that are gone."""
     for line in {each.path: each for each in catalog.hidden()}.values():
-        found = await _sha256_at(destination, line.path)
-        if found is None:
+        found = [(file, await _sha256_at(destination, file.path)) for file in line.file_lines()]
+        if not any(sha256 for _, sha256 in found):
             catalog.forget(line.path)
-        elif found == line.sha256:
-            tally.total += 1
-            tally.count("failed", line.path, _advice(line, is_selected=catalog.is_selected(line.id)))
+        for file, sha256 in found:
+            if sha256 == file.sha256:
+                tally.total += 1
+                tally.count("failed", file.path, _advice(line, is_selected=catalog.is_selected(line.id)))
 
 
 async def _sha256_at(destination: Destination, path: str) -> str | None:

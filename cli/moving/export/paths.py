@@ -1,7 +1,8 @@
 """Chooses the paths that an exported file may have.
 
 A file's path is its image's key. If the image has no key, or the key is taken or isn't a valid path on every system,
-the file gets a *fallback path*, `ID/FILENAME`.
+the file gets a *fallback path*, `ID/FILENAME`. The pictures of an image without its original get the folder
+`ID-results`.
 """
 
 import re
@@ -26,6 +27,9 @@ _RESERVED = re.compile(r"\.git[. ]*|git~1|(con|prn|aux|nul|conin\$|conout\$|(com
 
 def paths_for(line: Line) -> Iterator[str]:
     """Yields the paths that a file may have, the best first: its key, `ID/FILENAME`, `ID-2/FILENAME` and so on."""
+    if line.deleted_original:
+        yield _results_folder(line.id)
+        return
     name = _portable_name(line.filename)
     numbered = [f"{line.id}-{number}/{name}" for number in range(2, MAX_FALLBACKS)]
     for candidate in (line.key, f"{line.id}/{name}", *numbered):
@@ -39,6 +43,15 @@ def paths_for(line: Line) -> Iterator[str]:
 def fallback_paths_for(line: Line) -> Iterator[str]:
     """Yields the paths that a file may have apart from its key."""
     return paths_for(line.model_copy(update={"key": None}))
+
+
+def picture_path(image_id: str, name: str, sha256: str, content_type: str) -> str:
+    """Returns the path of a picture whose image has no original. Other bytes get another path."""
+    return f"{_results_folder(image_id)}/{name}-{sha256[:8]}.{Format(content_type).traits.extensions[0]}"
+
+
+def _results_folder(image_id: str) -> str:
+    return f"{image_id}-results"
 
 
 def _portable_name(filename: str) -> str:

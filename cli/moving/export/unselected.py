@@ -13,12 +13,12 @@ from image_processor_client import AsyncClient, Image, Refused
 
 
 async def examine_unselected(client: AsyncClient, catalog: Catalog) -> None:
-    """Tells the catalog which of the manifest's unselected images are gone, and which windows the others have now."""
+    """Tells the catalog which of the manifest's unselected images are gone, and how the others are protected now."""
     async for line, image in results_ahead(partial(_with_image, client), catalog.unselected_lines()):
         if image is None:
             catalog.mark_gone(line.id)
             continue
-        catalog.update_window(line, image)
+        catalog.update_protections(line, image)
         if not is_replaced(image):
             catalog.mark_current(line.id)
     catalog.retain_contested()

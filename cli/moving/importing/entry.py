@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from cli.moving.importing.exports.exported_hiding import ExportedHiding
+from cli.moving.importing.exports.exported_results import ExportedResults
 from cli.moving.importing.exports.exported_size import ExportedSize
 from common.domain.images.window import ALWAYS, Window
 from common.formats import Format
@@ -28,6 +29,9 @@ class Entry:
         hiding: For an exported original, what its image hid.
         size: For an exported original, the size that its image was measured with.
         window: When the picture may be public, as an export or a list says.
+        private: Whether the image was private, if an export says so. With None, the service decides.
+        hold: The exported image was held.
+        results: For an exported image without its original, its pictures. `address` is then their folder.
         version: The file's version, if the list names one, as Cloudinary's export does.
     """
 
@@ -45,6 +49,9 @@ class Entry:
     hiding: ExportedHiding = field(default_factory=ExportedHiding)
     size: ExportedSize | None = None
     window: Window = ALWAYS
+    private: bool | None = None
+    hold: bool = False
+    results: ExportedResults | None = None
     version: str = ""
 
     @property

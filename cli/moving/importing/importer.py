@@ -13,6 +13,7 @@ from pathlib import Path
 from cli.moving.importing.entry import BadFile, Entry, ImportSource, NoPicture, Removed
 from cli.moving.importing.exports.restore_hiding import restore_hiding
 from cli.moving.importing.exports.restore_labels import restore_labels
+from cli.moving.importing.exports.restore_protections import restore_hold, restore_privacy
 from cli.moving.importing.options import ImportOptions
 from cli.moving.importing.reporting.choose_link import LinkChoice, NoLink
 from cli.moving.importing.reporting.make_link import make_link
@@ -22,7 +23,8 @@ from cli.moving.importing.storing.known_files import KnownFiles
 from cli.moving.importing.storing.store_file import FileStorer
 from cli.moving.importing.storing.stored_images import Candidate, StoredImages
 from cli.moving.importing.storing.trash import Trash
-from cli.moving.importing.storing.upload_file import SuccessStatus, Uploader
+from cli.moving.importing.storing.upload_file import Stored, SuccessStatus, Uploader
+from cli.moving.importing.storing.upload_results import ResultsUploader
 from cli.moving.importing.storing.windows import window_warning
 from cli.moving.push.send_files import FATAL_STATUSES, UPLOADS_AT_ONCE, WAIT_SECONDS
 from common.errors import InvalidParameter
@@ -73,6 +75,7 @@ class Importer:
         uploader = Uploader(client, owner, options, self._stored_images, trash)
         storer = FileStorer(client, source, options, scratch, fingerprints, trash, uploader)
         self._known_files = KnownFiles(client, owner, source, options, fingerprints, storer)
+        self._results = ResultsUploader(client, source, options, scratch, trash)
 
     async def run(self, report: ImportReport) -> None:
         """Imports every entry, and notes the outcomes in order.
@@ -126,11 +129,13 @@ class Importer:
         old = old_with_link["image"] if old_with_link else None
         progress.old = old
 
-        image, status, store_warning = await self._known_files.store_unless_known(entry, candidate.key, old)
+        image, status, store_warning = await self._store(entry, candidate.key, old)
         progress.stored_id = image["id"]
         if candidate.twins:
             candidate.twins.note(image["id"], is_new=not old)
 
+        image, privacy_message = await restore_privacy(self._client, entry, image, overwrite=self._options.replace)
+        hold_problem = await restore_hold(self._client, entry, image)
         label_message = ""
         if entry.is_exported:
             label_message = await restore_labels(
@@ -144,18 +149,29 @@ class Importer:
         warning = store_warning or _warning_for(status, entry, old, label_message)
         if status in ("there already", "restored"):
             warning = f"{warning} {window_warning(entry, image)}".strip()
+        warning = f"{warning} {privacy_message}".strip()
 
         if image["status"] != "completed":
             image = await self._client.wait(image["id"], WAIT_SECONDS)
+        outcome = FileOutcome(status, candidate.key, image["id"], warning=warning)
         try:
-            if entry.hiding.hides:
+            has_exported_pictures = entry.results and image.get("original_deleted_at")
+            if entry.hiding.hides and not has_exported_pictures:
                 image = await self._with_hiding_restored(entry, image)
             link = await make_link(self._client, image, self._options.link, link_choice, old_with_link)
+            outcome = outcome._replace(link=link)
         except NoLink as reason:
             if not image["key"] and not entry.is_keyless:
-                raise BadFile(str(reason)) from None
-            return FileOutcome(status, candidate.key, image["id"], error=f"no link: {reason}", warning=warning)
-        return FileOutcome(status, candidate.key, image["id"], link, warning=warning)
+                raise BadFile(f"{reason} {hold_problem}".strip()) from None
+            outcome = outcome._replace(error=f"no link: {reason}")
+        if hold_problem:
+            return outcome._replace(status="failed", error=f"{hold_problem} {outcome.error}".strip())
+        return outcome
+
+    async def _store(self, entry: Entry, key: str, old: Image | None) -> Stored:
+        if entry.results:
+            return await self._results.store(entry, entry.results, key, old)
+        return await self._known_files.store_unless_known(entry, key, old)
 
     def _failure(self, key: str, progress: _Progress, error: Exception) -> FileOutcome:
         """Returns the outcome of a failed file. After a failed replacement, it says what became of the old picture."""

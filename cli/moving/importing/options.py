@@ -17,6 +17,7 @@ class ImportOptions:
         replace: Fetch and compare the files that are there already, and replace the images whose file differs.
         uncover: A replacement may hide less than the old image.
         include_closed: Also upload the files that were trashed or otherwise closed to strangers.
+        trust_hiding: The pictures of exported images without their originals hide what their steps say.
         opt_ins: The options that are on, for formats that need one, such as PDF.
     """
 
@@ -28,4 +29,5 @@ class ImportOptions:
     replace: bool = False
     uncover: bool = False
     include_closed: bool = False
+    trust_hiding: bool = False
     opt_ins: frozenset[str] = field(default_factory=opt_ins_of)

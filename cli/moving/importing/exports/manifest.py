@@ -1,7 +1,7 @@
 """The manifest of an export, and an export as the source of an import.
 
 The manifest lies beside the exported pictures. It has one line of JSON for each file, with its path, its checksum and
-its image's labels.
+its image's labels. An image without its original has one line too, which lists the files of its pictures.
 """
 
 import asyncio
@@ -19,8 +19,10 @@ from pydantic import AwareDatetime, BaseModel, ValidationError, model_validator
 from cli.messages import RequestFailed, WrongUsage
 from cli.moving.importing.entry import BadFile, Entry, ImportSource
 from cli.moving.importing.exports.exported_hiding import ExportedHiding
+from cli.moving.importing.exports.exported_results import DeletedOriginal, ExportedPicture, ExportedResults
 from cli.moving.importing.exports.exported_size import ExportedSize
 from cli.moving.push.find_files import is_left_out
+from common.domain.images.image import NO_PROCESSING
 from common.domain.images.page_names import pages_of
 from common.domain.images.window import Window
 from common.domain.visibility.hiding import hidden_by, hiding_steps, in_order
@@ -34,14 +36,16 @@ PENDING = "image-processor-export-pending.jsonl"
 # empty file counts as absent.
 UNFINISHED = "image-processor-export-unfinished.txt"
 NEVER_FINISHED = "This export never finished, so it may lack images. Run `export` again, and then `import`."
-MAX_LINE_BYTES = 1024 * 1024
+# The line of a long document has the steps of each page, and without the original also their files.
+MAX_LINE_BYTES = 16 * 1024 * 1024
 
 
 class Line(BaseModel):
     """One exported file, as a line of the manifest, of EARLIER or of PENDING.
 
     Attributes:
-        path: The file's path within the export.
+        path: The file's path within the export, or the folder of its `pictures`.
+        private: None in an export before 2.2, which doesn't say.
         width, height: The size in which the image's areas are given. An export before 2.2 has none.
         embedded: What the original says about itself. An import doesn't send that, because the file is read again.
         renditions: The steps of the image's renditions, by name.
@@ -52,6 +56,7 @@ class Line(BaseModel):
             pointed that name at another rendition.
         rendition: The name of the exported rendition, or None for an original.
         fingerprint: A text that changes with the file, so that the next export can skip the file without reading it.
+        deleted_original, pictures: What is left of an image without its original. `sha256` is still the original's.
     """
 
     path: str
@@ -67,6 +72,8 @@ class Line(BaseModel):
     focus: tuple[float, float] | None = None
     public_from: AwareDatetime | None = None
     public_until: AwareDatetime | None = None
+    private: bool | None = None
+    hold: bool = False
     renditions: dict[str, str] = {}
     hides: dict[str, list[str]] = {}
     focus_processings: dict[str, str] = {}
@@ -76,6 +83,8 @@ class Line(BaseModel):
     owner: str = ""
     rendition: str | None = None
     fingerprint: str = ""
+    deleted_original: DeletedOriginal | None = None
+    pictures: list[ExportedPicture] = []
 
     @model_validator(mode="after")
     def _complete_earlier_form(self) -> Self:
@@ -100,6 +109,26 @@ class Line(BaseModel):
             return ExportedHiding()
         hiding = ExportedHiding.of(self.first_rendition, self.first_processing, self.renditions, self.hides)
         return hiding.with_followers(self.renditions, self.focus_processings)
+
+    @property
+    def results(self) -> ExportedResults | None:
+        """What an import needs to make an image without its original again, or None for any other line."""
+        if self.deleted_original is None:
+            return None
+        kept = {"content_type", "sha256", "width", "height", "embedded", "renditions", "focus_processings"}
+        fields = self.model_dump(include=kept) | self.deleted_original.model_dump()
+        fields["processing"] = self.first_processing or NO_PROCESSING
+        return ExportedResults(self.pictures, fields)
+
+    def file_lines(self) -> list[Line]:
+        """Returns a line for each file that this line names."""
+        if self.deleted_original is None:
+            return [self]
+        image = self.model_dump(include={"id", "key", "filename", "owner"})
+        return [
+            Line(**image, **each.model_dump(exclude={"name", "processing"}), rendition=each.name)
+            for each in self.pictures
+        ]
 
     @property
     def labels(self) -> tuple[object, ...]:
@@ -192,7 +221,8 @@ class Exported:
             with closing(sqlite3.connect("")) as keyless:
                 keyless.execute("CREATE TABLE lines (sha256, line)")
                 async for line in read_manifest(self.manifest):
-                    if is_left_out(PurePosixPath(line.path), self.exclude, skip_ignored=False):
+                    name = line.key if line.deleted_original and line.key else line.path
+                    if is_left_out(PurePosixPath(name), self.exclude, skip_ignored=False):
                         continue
                     if line.key:
                         yield _entry_for(line, twin_count=0)
@@ -249,4 +279,7 @@ def _entry_for(line: Line, twin_count: int) -> Entry:
         hiding=line.hiding,
         size=ExportedSize(line.width, line.height) if line.rendition is None else None,
         window=Window(line.public_from, line.public_until),
+        private=line.private,
+        hold=line.hold,
+        results=line.results,
     )

@@ -39,7 +39,7 @@ class LinkChoice:
         return cls(requested, bindings)
 
     def rendition_for(self, image: Image) -> str | None:
-        """Returns the name of the hiding rendition whose steps the link must have, or None if those of --link will do.
+        """Returns the name of the rendition whose steps the link must have, or None if those of --link will do.
 
         Raises NoLink.
         """
@@ -49,6 +49,8 @@ class LinkChoice:
             candidates[None] = self.requested
         for name, steps in image["hiding_renditions"].items():
             candidates[name] = steps
+        if image.get("original_deleted_at"):
+            candidates = self._finished_among(candidates, image)
         if not candidates:
             raise NoLink("None of its renditions hides all that the others do. Give it one that does.")
 
@@ -58,6 +60,12 @@ class LinkChoice:
         raise NoLink(
             "None of its renditions hides what both the image and the command's steps hide. Give it one that does."
         )
+
+    def _finished_among(self, candidates: Mapping[str | None, str], image: Image) -> dict[str | None, str]:
+        """Returns the candidates for an image that can't make new pictures. One with the steps of --link is first."""
+        finished = [(name, each["processing"]) for name, each in image["renditions"].items()]
+        allowed = [(name, steps) for name, steps in finished if name in candidates or not image["hides"]]
+        return dict(sorted(allowed, key=lambda each: each[1] != self.requested))
 
     def _hides_as_much_as(self, image: Image) -> bool:
         """Whether the steps of --link hide all that the image does."""

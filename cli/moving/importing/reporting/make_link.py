@@ -12,7 +12,10 @@ async def make_link(
     """Returns the image's link, which has the `steps` of --link unless they hide too little. Raises NoLink.
 
     The lookup of the old image has brought a link along, which saves a request if the file has kept that image.
+    A private image has no lasting link, so this returns an empty text for it.
     """
+    if image.get("private"):
+        return ""
     if name := link_choice.rendition_for(image):
         return await _link_of_rendition(client, image, name)
     if old_with_link and old_with_link["image"]["id"] == image["id"] and old_with_link["url"]:
@@ -21,9 +24,9 @@ async def make_link(
 
 
 async def _link_of_rendition(client: AsyncClient, image: Image, name: str) -> str:
-    """Returns a link with the steps of a hiding rendition, which may still be waiting for them."""
-    steps = image["hiding_renditions"][name]
+    """Returns a link with the steps of a rendition, which may still be waiting for hiding steps."""
     rendition = image["renditions"][name]
+    steps = image["hiding_renditions"].get(name, rendition["processing"])
     if rendition["result"] and rendition["processing"] == steps:
         return rendition["result"]["url"]
     return await _new_link(client, image, steps, f"The steps of its rendition {name} are refused.")

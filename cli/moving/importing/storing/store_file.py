@@ -84,7 +84,8 @@ class FileStorer:
 
     async def _keep_or_restore(self, entry: Entry, key: str, file: Path, old: Image) -> Stored:
         """Keeps an image that was made of this file. With --verify, uploads the file again if the original is lost."""
-        if not self._options.verify or not await self._has_lost_original(old):
+        is_deleted_on_purpose = bool(old.get("original_deleted_at"))
+        if not self._options.verify or is_deleted_on_purpose or not await self._has_lost_original(old):
             return Stored(old, "there already")
         return await self._uploader.restore(entry, key, file, old)
 

@@ -37,6 +37,16 @@ async def _size_to_keep(entry: Entry, file: Path) -> Size | None:
     return await asyncio.to_thread(entry.size.to_keep, file) if entry.size else None
 
 
+def raise_for_closed_file(error: Refused) -> None:
+    """Raises Removed if the service has refused a file because its owner or an admin had removed it."""
+    if error.slug == "trashed-file":
+        raise Removed(
+            "This file was trashed or closed to strangers. Restore its image, or add --include-closed."
+        ) from None
+    if error.slug == "hidden-file":
+        raise Removed(error.detail) from None
+
+
 class Uploader:
     """Sends an import's files to the service. See `Importer` for `owner`."""
 
@@ -74,6 +84,8 @@ class Uploader:
         replacement = await self._waiting_replacement(old, sha256)
         if replacement is None:
             renditions = await self._renditions_for(entry, file)
+            if old.get("private"):  # It is public only if both say so, as with the window.
+                entry = dataclasses.replace(entry, private=True)
             replacement = await self._upload(entry, key, file, renditions, narrower_edges(entry, old), replace=True)
         return Stored(await self._wait_for_key(replacement, key), "replaced")
 
@@ -81,7 +93,7 @@ class Uploader:
         """Uploads the file of an image that has lost its original."""
         if entry.is_keyless:
             raise BadFile(f"The image {old['id']} has lost its original, and has no key. Delete it, and import again.")
-        entry = dataclasses.replace(entry, size=None)  # the old image keeps its own
+        entry = dataclasses.replace(entry, size=None, private=None)  # the old image keeps its own
         return Stored(await self._upload(entry, key, file, renditions={}, window=ALWAYS), "restored")
 
     async def _store_without_key(self, entry: Entry, file: Path, sha256: str) -> Stored:
@@ -142,21 +154,17 @@ class Uploader:
                 original_size=f"{size[0]}x{size[1]}" if size else None,
                 public_from=window.public_from,
                 public_until=window.public_until,
+                private=entry.private,
                 tags=None if replace else checked_tags([*self._options.tags, *entry.tags]),
                 metadata=None if replace else checked_metadata(entry.metadata),
             )
         except Refused as error:
-            if error.slug == "trashed-file":
-                raise Removed(
-                    "This file was trashed or closed to strangers. Restore its image, or add --include-closed."
-                ) from None
+            raise_for_closed_file(error)
             if error.slug == "would-uncover":
                 raise BadFile(
                     "The stored picture hides an area or faces that this file would show. "
                     "Hide the same with --processing, or show them with --replace --uncover."
                 ) from None
-            if error.slug == "hidden-file":
-                raise Removed(error.detail) from None
             raise
 
     async def _waiting_replacement(self, old: Image, sha256: str) -> Image | None:
