@@ -142,6 +142,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.NotAcceptable: Kind(406, "not-acceptable", "Not acceptable"),
     errors.RenditionOfUpload: Kind(409, "rendition-of-upload", "Rendition of the upload"),
     errors.FileTrashed: Kind(409, "trashed-file", "Trashed file"),
+    errors.ImagePrivate: Kind(409, "private-image", "Private image"),
     errors.FileHidden: Kind(409, "hidden-file", "Hidden file"),
     errors.KeyTaken: Kind(409, "key-taken", "Key taken"),
     errors.WouldUncover: Kind(409, "would-uncover", "Would uncover"),

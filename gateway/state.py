@@ -146,6 +146,7 @@ def rendition_policy(settings: Settings) -> RenditionPolicy:
         stale_after=timedelta(seconds=settings.stale_seconds),
         auto_jxl=settings.auto_jxl,
         keeps_credit=settings.keep_copyright,
+        private_uploads=settings.private_uploads,
         has_face_models=partial(are_installed, settings.models_dir) if settings.is_one_process else None,
         missing_formats=_formats_missing_here() if settings.is_one_process else frozenset(),
     )

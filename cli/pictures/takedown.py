@@ -13,10 +13,10 @@ from cli.messages import RequestFailed, WrongUsage, printable
 from cli.pictures.visitor import (
     WHERE_IT_REMAINS,
     find_problems,
+    links_of,
     path_urls,
     problem_lines,
     purge_advice,
-    results_of,
     visitor_client,
 )
 from cli.running import finishes
@@ -83,7 +83,7 @@ async def _urls_of(client: AsyncClient, image_id: str) -> set[str]:
         if error.slug != "not-found":
             raise
         return set()
-    links = {result["url"] for result in results_of(image)}
+    links = links_of(image)
     # An admin's list of sources doesn't say whose they are, so such a path could show another account's picture.
     if image["owner"] != await client.account():
         return links

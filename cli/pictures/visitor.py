@@ -52,6 +52,11 @@ def results_of(*images: Image) -> list[Result]:
     return [result for result in own + of_renditions if result]
 
 
+def links_of(*images: Image) -> set[str]:
+    """Returns the links of these results. A private image has none."""
+    return {result["url"] for result in results_of(*images) if result["url"]}
+
+
 async def path_urls(client: AsyncClient, image: Image) -> set[str]:
     """Returns the URLs by which sources show the image, plain and with its renditions' steps."""
     key = image["key"] or ""

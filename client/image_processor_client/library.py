@@ -31,6 +31,7 @@ class Library:
         earlier: bool | None = None,
         former_key: str | None = None,
         public: bool | None = None,
+        private: bool | None = None,
         taken_from: date | str | None = None,
         taken_until: date | str | None = None,
     ) -> AsyncGenerator[Image]:
@@ -50,7 +51,8 @@ class Library:
             trashed: True lists only the trash.
             earlier: False leaves out the earlier versions of replaced images.
             former_key: A key that the image has lost to a replacement.
-            public: True lists only the images that are within their window now, and False only the others.
+            public: True lists only the images that are public now, and False only the others.
+            private: True lists only private images, and False only the others.
             taken_from, taken_until: The first and the last day on which the photos were taken.
         """
         parameters = request_fields(
@@ -67,6 +69,7 @@ class Library:
             trashed=trashed,
             earlier=earlier,
             public=public,
+            private=private,
             taken_from=json_value(taken_from),
             taken_until=json_value(taken_until),
         )

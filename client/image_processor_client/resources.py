@@ -27,7 +27,7 @@ class Delay(TypedDict):
 
 
 class Result(TypedDict):
-    """A picture that the service has made. `url` shows it to everybody, for ever."""
+    """A picture that the service has made. `url` shows it to everybody, or is None if the image is private."""
 
     content_type: str
     size_bytes: int
@@ -35,7 +35,7 @@ class Result(TypedDict):
     width: int
     height: int
     download_url: str
-    url: str
+    url: str | None
 
 
 class Rendition(TypedDict):
@@ -193,7 +193,7 @@ class Folder(TypedDict):
 
 
 class LinkedImage(TypedDict):
-    """An image with a link. `url` is None if the link's picture can't be made of this image."""
+    """An image with a link. `url` is None if the image is private, or the link's picture can't be made of it."""
 
     image: Image
     url: str | None

@@ -45,8 +45,8 @@ export interface Rendition {
   hides: Hidden[]
   attempts: number
   error: { code: string; detail: string } | null
-  /** `url` works without a token. Events and tickets have no `download_url`. */
-  result: (Content & { url: string; download_url?: string }) | null
+  /** `url` works without a token, and is null if the image is private. Events and tickets have no `download_url`. */
+  result: (Content & { url: string | null; download_url?: string }) | null
   /** Its steps with `fill:focus`, if it is remade whenever the image's focus changes. */
   focus_processing: string | null
   /** A new picture is being made, and `result` is the old one until then. */
@@ -268,8 +268,10 @@ export interface Filter {
   trashed?: boolean
   /** `false` leaves out the earlier versions of replaced images. */
   earlier?: boolean
-  /** `true` lists only the images that are within their window now, and `false` only the others. */
+  /** `true` lists only the images that are public now, and `false` only the others. */
   public?: boolean
+  /** `true` lists only private images, and `false` only the others. */
+  private?: boolean
   status?: Status
   owner?: string
   /** The first and the last day on which the photos were taken, as in `2024-05-31`. */

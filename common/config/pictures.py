@@ -70,6 +70,11 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
         description="processing of an upload that names no processing and no rendition. Give steps, a preset as "
         "@NAME, or none to store only the original",
     )
+    private_uploads: bool = Field(
+        False,
+        description="make every new upload private unless it says private=false. Stored images and the copies of "
+        "sources stay as they are",
+    )
     keep_copyright: bool = Field(
         False,
         description="copy the author, copyright, credit line, licence and the label of a generated picture into new "

@@ -65,6 +65,17 @@ class OnHold(ImageProcessorError):
         super().__init__(detail)
 
 
+class ImagePrivate(ImageProcessorError):
+    """A private image, for which its owner wants a link that isn't private."""
+
+    def __init__(
+        self,
+        detail: str = 'This image is private, so only a private link shows it. Ask for one with "private": true and '
+        '"expires_in", or publish the image: PATCH it with {"private": false}.',
+    ) -> None:
+        super().__init__(detail)
+
+
 class NotYetPublic(ImageNotFound):
     """An image that acts as a missing one before `public_from`. No cache may keep that answer beyond this time."""
 

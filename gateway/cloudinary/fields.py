@@ -103,8 +103,9 @@ class Fields:
                 raise InvalidParameter(name, f"isn't supported. {advice}")
 
     def refuse_native_window(self) -> None:
-        """Refuses `public_from` and `public_until`, which no signature covers and this API would ignore."""
+        """Refuses `public_from`, `public_until` and `private`, which no signature covers and this API would ignore."""
         self.refuse_if_set(Window._fields, "Send access_control with an upload, explicit or update")
+        self.refuse_if_set(["private"], "This API has only public pictures. Use /api/v1/images for a private one")
 
     def refuse_private_types(self) -> None:
         """Refuses every delivery type but `upload`, such as `private` and `authenticated`."""

@@ -278,10 +278,12 @@ class CloudUploads:
     def _upload_request(self, request: _AdmittedUpload, file: ReceivedFile) -> UploadRequest:
         """Translates the upload into a request for the service's own use cases."""
         window = request.options.window or ALWAYS
+        # This API hands out URLs by path, which show no private image.
+        labels = Labels(tags=request.options.tags, metadata=request.options.context, private=False)
         options = UploadOptions(
             renditions={},
             priority=Priority.NORMAL,
-            labels=Labels(tags=request.options.tags, metadata=request.options.context).with_window(window),
+            labels=labels.with_window(window),
             key=self._pictures.new_key(request.options.public_id, "public_id"),
             replace=request.options.overwrite,
             opt_ins=opt_ins_of(pdf=self._pictures.source.pdf and not request.unsigned_preset),

@@ -20,7 +20,7 @@ from common.domain.images.focus_followers import steps_for
 from common.domain.images.image import Image
 from common.domain.processings.focus import check_has_point
 from common.domain.processings.processing import Processing
-from common.domain.visibility.viewers import LINK_MAKER, Standing, Viewed, view_of
+from common.domain.visibility.viewers import LINK_MAKER, PUBLIC_LINK_MAKER, Standing, Viewed, view_of
 from common.errors import ImageNotFound, InvalidLink
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
@@ -55,16 +55,18 @@ async def check_link(
     processing: str,
     *,
     is_preset: bool,
+    is_private: bool = False,
 ) -> None:
     """Checks that a link's picture can be made.
 
-    Raises InvalidProcessing if the picture can't be made, OriginalDeleted, and ImageNotFound.
+    Raises InvalidProcessing if the picture can't be made, OriginalDeleted, ImageNotFound, and ImagePrivate unless the
+    link `is_private`.
 
     `processing`: what `steps_of_link` returns. `is_preset`: the caller has asked for it by a preset's name.
 
     A stored picture needs no watermark or original any more, so it can still be linked after those were deleted.
     """
-    view_of(LINK_MAKER, Standing.for_owner(image))
+    view_of(LINK_MAKER if is_private else PUBLIC_LINK_MAKER, Standing.for_owner(image))
     steps, picks_format = parse_link_steps(processing)
     if not image.has_original:
         with limits.paid_by(caller.payer):

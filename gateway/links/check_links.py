@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image
-from common.errors import ImageNotFound, InvalidProcessing, OriginalDeleted, TooLarge
+from common.errors import ImageNotFound, ImagePrivate, InvalidProcessing, OriginalDeleted, TooLarge
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import RenditionPolicy
@@ -15,7 +15,7 @@ from gateway.links.check_link import check_link, steps_of_link
 
 @dataclass(frozen=True, slots=True)
 class CheckedImage:
-    """`steps` are those of the image's link, or None if the link's picture can't be made of this image."""
+    """`steps` are those of the image's link, or None if the image is private, or the picture can't be made of it."""
 
     image: Image
     steps: str | None
@@ -42,7 +42,7 @@ async def check_links(
         try:
             steps = steps_of_link(image, processing)
             await check_link(ports, limits, policy, caller, image, steps, is_preset=is_preset)
-        except InvalidProcessing, ImageNotFound, OriginalDeleted, TooLarge:
+        except InvalidProcessing, ImageNotFound, ImagePrivate, OriginalDeleted, TooLarge:
             checked.append(CheckedImage(image, steps=None))
         else:
             checked.append(CheckedImage(image, steps))

@@ -50,7 +50,8 @@ class LinkRequest(BaseModel):
         None, ge=1, le=LONGEST_SECONDS, description="seconds; without it, the link has no end"
     )
     private: StrictBool = Field(
-        False, description="only the browser may cache the picture, and no CDN or proxy; needs `expires_in`"
+        False,
+        description="it also shows a private image, and no CDN or proxy may cache the picture; needs `expires_in`",
     )
 
 
@@ -71,7 +72,7 @@ class LinksRequest(BaseModel):
 
 
 class LinkedImage(BaseModel):
-    """`url` is null if the picture can't be made of this image. A request for that one link says why."""
+    """`url` is null for a private image, or if the picture can't be made. A request for that one link says why."""
 
     image: ImageResource
     url: str | None
@@ -132,7 +133,16 @@ The picture is made when the link is first used."""
     # Signing comes first, because it may refuse the request, and the check pins copies.
     url = settings.link(image.id, text, ends, private=body.private)
     is_preset = names_preset(body.processing)
-    await check_link(gateway.ports, gateway.limits, gateway.renditions, caller, image, text, is_preset=is_preset)
+    await check_link(
+        gateway.ports,
+        gateway.limits,
+        gateway.renditions,
+        caller,
+        image,
+        text,
+        is_preset=is_preset,
+        is_private=body.private,
+    )
     return json_response(LinkResource(url=url, expires_at=ends), status=201)
 
 

@@ -1,4 +1,4 @@
-"""The fields `public_from` and `public_until` in requests, and their refusal where they would have no effect."""
+"""The fields `public_from`, `public_until` and `private`, and their refusal where they would have no effect."""
 
 from collections.abc import Iterable
 from typing import Annotated
@@ -9,6 +9,7 @@ from common.domain.images.label_checks import TIME_RULE
 from common.domain.images.window import Window
 from common.errors import InvalidParameter
 
+CLOSING_FIELDS = (*Window._fields, "private")
 PUBLIC_FROM = "its links and paths work only from this time on; RFC 3339 with a zone"
 PUBLIC_UNTIL = "its links and paths stop working at this time; RFC 3339 with a zone"
 PRIVATE = "true: only a login and a private link show it; false: not so, whatever it replaces or PRIVATE_UPLOADS says"
@@ -29,11 +30,11 @@ Edge = Annotated[
 ]
 
 
-def refuse_window(field_names: Iterable[str], advice: str) -> None:
-    """Raises InvalidParameter if one of the fields is an edge of a window.
+def refuse_closing(field_names: Iterable[str], advice: str) -> None:
+    """Raises InvalidParameter if one of the fields is an edge of a window, or `private`.
 
-    Call it wherever unknown fields are ignored. The sender would otherwise rely on an embargo that doesn't exist.
+    Call it wherever unknown fields are ignored. The sender would otherwise take a public image for a closed one.
     """
     for name in field_names:
-        if name in Window._fields:
+        if name in CLOSING_FIELDS:
             raise InvalidParameter(name, f"can't be set here. {advice}")

@@ -18,6 +18,8 @@ const ACTIONS = {
   "image.move": ["Moved or renamed the picture "],
   "image.rename": ["Changed the file name of the picture "],
   "image.replace": ["Uploaded a replacement for the picture "],
+  "image.private": ["Made the picture ", " private"],
+  "image.publish": ["Made the picture ", " no longer private"],
   "image.window": ["Changed when the picture ", " is public"],
   "image.hold": ["Put the picture ", " on hold"],
   "image.release": ["Ended the hold of the picture "],

@@ -30,7 +30,7 @@ export const shownResult = ({ url, sha256 }) => `${shown(url)}?v=${sha256.slice(
 // If this <img> shows a result that has been made again, it gets the new one.
 export function showRemade(picture, image) {
   const src = picture.getAttribute("src")
-  const result = allResults(image).find(({ url }) => src?.startsWith(`${shown(url)}?`))
+  const result = allResults(image).find(({ url }) => url && src?.startsWith(`${shown(url)}?`))
   if (result && src !== shownResult(result)) picture.src = shownResult(result)
 }
 
@@ -99,6 +99,7 @@ async function hidingLink(image) {
 export async function linkOf({ id }) {
   // No event tells of a size that is only queued.
   const image = await patient.get(id)
+  if (image.private) throw new Error("This picture is private, so it has no lasting link. Open it, and copy a private link.")
   if (image.hides.length) return hidingLink(image)
   const [path, { presets, presetsOnly }] = await Promise.all([pathOf(image), allowed()])
   const result = Object.values(image.renditions).find((each) => each.result)?.result

@@ -5,7 +5,7 @@ import { answerOf, blobAddress, find } from "./dom.js"
 import { folderOf, nameOf } from "./folders.js"
 import { user } from "./session.js"
 import { isEarlier } from "./versions.js"
-import { hasWindow } from "./window.js"
+import { needsToken } from "./window.js"
 import { addressUntil, resultAddress } from "./window-pictures.js"
 import { bytes, isShownByBrowsers, results, when } from "./words.js"
 
@@ -76,7 +76,7 @@ async function smallPicture(image, signal) {
   const result = made.find(({ width }) => width > 300) ?? made.at(-1)
   if (result) return resultAddress(image, result, signal)
   const processing = "resize:400x400:fill:down|format:webp"
-  return hasWindow(image) ? addressUntil(await service.preview(image, processing, { signal }), signal) : shown(await service.link(image, processing))
+  return needsToken(image) ? addressUntil(await service.preview(image, processing, { signal }), signal) : shown(await service.link(image, processing))
 }
 
 // `address` may be a promise. If there is no picture to show, its place stays empty.

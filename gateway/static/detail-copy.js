@@ -9,7 +9,7 @@ import { NONE_HIDES_ALL, hidingSize, waitingSizes } from "./hiding.js"
 import { settings, user } from "./session.js"
 import { SHAPES, USUAL_WIDTH, atFocus, cropOf, effects, isSameShape, isWhole, wholePresets } from "./shapes.js"
 import { snippets } from "./snippets.js"
-import { hasWindow, linkWarning } from "./window.js"
+import { linkWarning, needsToken } from "./window.js"
 import { isShownByBrowsers, results } from "./words.js"
 
 const WIDTHS = [400, 800, 1200, USUAL_WIDTH, 2400]
@@ -18,6 +18,7 @@ const FOLLOWS_FILE = "This address follows the picture: it shows a replacement t
 const STAYS = "This link keeps showing this version. Copy it again after you replace the file or move the focus."
 export const PRIVATE = "Private link"
 export const PRIVATE_NOTE = "Anybody who has a private link can see and save the picture for one hour, without logging in."
+const ONLY_PRIVATE = "This picture is private, so it has no lasting link."
 const PRIVATE_SECONDS = 3600
 const NOTHING = { value: "nothing", text: "Choose what to copy …", note: NONE_HIDES_ALL }
 
@@ -95,7 +96,7 @@ async function made(of, result, ignoresFocus) {
 
 // Returns the picture behind a link with these steps. Outside a window, only their preview can be loaded.
 async function pictureAt(of, url, steps) {
-  if (!hasWindow(of)) return loaded(shown(url))
+  if (!needsToken(of)) return loaded(shown(url))
   const src = blobAddress(await patient.preview(of.id, steps))
   return loaded(src).finally(() => URL.revokeObjectURL(src))
 }
@@ -166,9 +167,11 @@ function chosenOf(all, of = image) {
 
 function showNote() {
   const none = user().isReader ? "This picture has no link yet, and you can only read." : "This service makes only presets, and has none that browsers show."
-  find("copy-note").textContent = chosenOf(choices)?.note ?? none
+  const chosen = chosenOf(choices)
+  find("copy-note").textContent = image?.private && chosen && chosen !== NOTHING ? ONLY_PRIVATE : (chosen?.note ?? none)
   menu.hidden = !choices.length
-  find("copy-as").hidden = find("copy-private").hidden = !choices.length || chosenOf(choices) === NOTHING
+  find("copy-private").hidden = !choices.length || chosen === NOTHING
+  find("copy-as").hidden = find("copy-private").hidden || Boolean(image?.private)
 }
 
 async function snippet(opened, what) {
@@ -216,7 +219,7 @@ onCompare((name) => {
 onShow(async (of, isNew) => {
   find("detail-copy").hidden = isDamaged(of)
   if (isNew) links.clear()
-  const now = JSON.stringify([hidingState(of), of.key, results(of).map(({ name, url }) => [name, url])])
+  const now = JSON.stringify([hidingState(of), of.key, of.private, results(of).map(({ name, url }) => [name, url])])
   if (state === now) return
   state = now
   // If this fails, a click tries again and says why.

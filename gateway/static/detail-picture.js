@@ -6,7 +6,7 @@ import { onShow } from "./detail-state.js"
 import { button, find, make } from "./dom.js"
 import { user } from "./session.js"
 import { isWhole, wholePresets } from "./shapes.js"
-import { hasWindow } from "./window.js"
+import { needsToken } from "./window.js"
 import { addressUntil, resultAddress } from "./window-pictures.js"
 import { format, isFinal, isShownAsOriginal, isShownByBrowsers, progress, results } from "./words.js"
 
@@ -20,7 +20,7 @@ const large = find("large").querySelector("img")
 let loading = null
 let begun = null
 // Whether the picture had a window when it was last shown, and the size that was fetched with the token.
-let hadWindow = false
+let neededToken = false
 let fetched = null
 
 // Settles when the picture is shown, or has proved unloadable.
@@ -42,13 +42,13 @@ export async function originalOf(image, signal) {
 
 // A link to the whole picture with about this longer side, or null if the presets have none or the user can't sign links.
 // A link makes a source's copy the owner's work, and gives 404 outside a window.
-// So with a signal, a copy or a picture with a window gets the `blob:` address of a preview, which lasts until then.
+// So with a signal, a copy or a picture that needs the token gets the `blob:` address of a preview, which lasts until then.
 export async function wholeLink(image, side = SIDES[0], signal = undefined) {
   const { presets, presetsOnly } = await allowed()
   const [preset] = wholePresets(presets)
   if (user().isReader || (presetsOnly && !preset)) return null
   const processing = presetsOnly ? `@${preset.name}` : `resize:${side}x${side}:down|format:auto`
-  if (!signal || !(image.is_copy || hasWindow(image))) return shown(await patient.link(image, processing))
+  if (!signal || !(image.is_copy || needsToken(image))) return shown(await patient.link(image, processing))
   return addressUntil(await (await patient.request(`${IMAGES}/${image.id}/preview`, { query: { processing }, signal })).blob(), signal)
 }
 
@@ -64,7 +64,7 @@ export function dropPicture() {
 // Whether its link may have stopped working, or the size that was fetched has been made again.
 function isOutdated(image) {
   const now = fetched && image.renditions[fetched.name]?.result
-  return (hasWindow(image) && !hadWindow) || Boolean(now && now.sha256 !== fetched.sha256)
+  return (needsToken(image) && !neededToken) || Boolean(now && now.sha256 !== fetched.sha256)
 }
 
 onShow((image, isNew) => {
@@ -78,7 +78,7 @@ onShow((image, isNew) => {
     begun = fetched = null
     large.removeAttribute("src")
   }
-  hadWindow = hasWindow(image)
+  neededToken = needsToken(image)
   for (const picture of find("detail").querySelectorAll("img")) showRemade(picture, image)
   if (begun === image.status) return
   begun = image.status
@@ -121,7 +121,7 @@ async function load(image, signal) {
   }
 
   const addressOf = (result) => {
-    if (hasWindow(image)) fetched = result
+    if (needsToken(image)) fetched = result
     return resultAddress(image, result, signal)
   }
   const hasSize = await put(() => best && addressOf(best))

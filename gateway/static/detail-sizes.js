@@ -12,7 +12,7 @@ import { user } from "./session.js"
 import { isSameShape } from "./shapes.js"
 import { fileName } from "./snippets.js"
 import { rememberFinalDeletion } from "./undo.js"
-import { hasWindow } from "./window.js"
+import { needsToken } from "./window.js"
 import { addressUntil, resultAddress } from "./window-pictures.js"
 import { allResults, bytes, format, isShownAsOriginal, isShownByBrowsers, mayRetry, progress } from "./words.js"
 
@@ -81,7 +81,7 @@ function showSizes() {
   find("made").hidden = (!all.length && user().isReader) || isDamaged(image)
   find("made-count").textContent = all.length
   // The lines stay if they can, because one of them may have the focus.
-  const state = JSON.stringify([image.id, image.filename, image.trashed, hasWindow(image), all.length, sizes.map(([name, { status, processing, result }]) => [name, status, processing, result?.sha256])])
+  const state = JSON.stringify([image.id, image.filename, image.trashed, needsToken(image), all.length, sizes.map(([name, { status, processing, result }]) => [name, status, processing, result?.sha256])])
   if (list.dataset.shown !== state) {
     const focused = list.querySelector(".remake:focus")?.value
     list.replaceChildren(...sizes.map(line))
@@ -119,7 +119,7 @@ function line([name, { status, processing, error, result }]) {
 function downloader(result) {
   const download = fileName(image, result)
   const looks = { className: "button", title: "Download", ariaLabel: `Download ${result.name}` }
-  if (!hasWindow(image)) return make("a", { ...looks, href: shownResult(result), download }, icon("download"))
+  if (!needsToken(image)) return make("a", { ...looks, href: shownResult(result), download }, icon("download"))
   const fetchFile = async () => {
     const blob = await service.download(image, { rendition: result.name })
     make("a", { href: addressUntil(blob, AbortSignal.timeout(60_000)), download }).click()
@@ -128,10 +128,10 @@ function downloader(result) {
 }
 
 async function showAfter(result, signal) {
-  const wanted = `${shownResult(result)} ${hasWindow(image)}`
+  const wanted = `${image.id} ${result.name} ${result.sha256} ${needsToken(image)}`
   if (shownAfter === wanted) return
   shownAfter = wanted
-  if (hasWindow(image)) after.removeAttribute("src")
+  if (needsToken(image)) after.removeAttribute("src")
   try {
     const src = await resultAddress(image, result, signal)
     if (shownAfter === wanted && !signal.aborted) after.src = src

@@ -1,4 +1,4 @@
-// When the opened picture is public. Both times are shown and typed in the browser's time zone.
+// Whether and when the opened picture is public. Both times are shown and typed in the browser's time zone.
 
 import { service } from "./api.js"
 import { mayChangeOpened, onShow, refresh, show, storedImage } from "./detail-state.js"
@@ -6,7 +6,7 @@ import { find } from "./dom.js"
 import { recount } from "./filter.js"
 import { user } from "./session.js"
 import { isEarlier } from "./versions.js"
-import { atNextEdge, hasWindow, windowInWords } from "./window.js"
+import { atNextEdge, hasWindow, needsToken, windowInWords } from "./window.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
 /** @typedef {"public_from" | "public_until"} Edge */
@@ -56,12 +56,18 @@ async function saveWindow(changes) {
 }
 
 /** @param {Image} image */
+function noteOn(image) {
+  if (image.private) return `If you end its privacy, it is public ${windowInWords({ ...image, private: false })}. Earlier versions stay private.`
+  if (isEarlier(image)) return "An earlier version is public when the current picture is."
+  return `Outside these times, only private links show the picture. The time zone is ${ZONE}.`
+}
+
+/** @param {Image} image */
 function showWindow(image) {
   part("window-times").textContent = edited.size ? "not saved yet" : windowInWords(image)
-  form.hidden = user().isReader || isEarlier(image)
-  part("window-note").textContent = isEarlier(image)
-    ? "An earlier version is public when the current picture is."
-    : `Outside these times, only private links show the picture. The time zone is ${ZONE}.`
+  form.hidden = user().isReader || isEarlier(image) || image.private
+  part("switch-private").textContent = image.private ? "End its privacy" : "Make it private"
+  part("window-note").textContent = noteOn(image)
   part("clear-window").hidden = !hasWindow(image)
   for (const [edge, input] of fields.filter(([each]) => !edited.has(each))) {
     const time = image[edge]
@@ -73,7 +79,7 @@ onShow((/** @type {Image} */ image, /** @type {boolean} */ isNew) => {
   if (isNew) {
     edited.clear()
     showProblem("")
-    if (hasWindow(image)) part("window").setAttribute("open", "")
+    if (needsToken(image)) part("window").setAttribute("open", "")
   }
   showWindow(image)
   clearTimeout(timer)
@@ -92,6 +98,11 @@ form.onsubmit = (event) => {
   event.preventDefault()
   const changed = fields.filter(([edge]) => edited.has(edge))
   if (changed.length) saveWindow(Object.fromEntries(changed.map(([edge, { value }]) => [edge, value ? new Date(value).toISOString() : null])))
+}
+
+part("switch-private").onclick = ({ detail }) => {
+  // The second click of a double click would undo the first.
+  if (detail < 2) saveWindow({ private: !storedImage().private })
 }
 
 part("clear-window").onclick = () => {

@@ -155,7 +155,8 @@ function showState() {
   const delayed = delay && `Delayed. ${delay.reason} ${nextAttempt(delay)}`
   const waiting = !delay && !isFinal(image) && `Its sizes are being made.${user().isReader ? "" : " You can describe it meanwhile."}`
   const earlier = isEarlier(image) && "This picture was replaced. Its links work until you delete it."
-  const notPublic = whyNotPublic(image) && `${whyNotPublic(image)}. Its links and paths show nothing now.`
+  const effect = image.private ? "Only a login and private links show it." : "Its links and paths show nothing now."
+  const notPublic = whyNotPublic(image) && `${whyNotPublic(image)}. ${effect}`
   const onlySizes = image.original_deleted_at && "Its original was deleted. Its sizes stay, but no new size can be made."
   const text = [error?.detail, advice, delayed, waiting, notPublic, earlier, onlySizes, whyNotReplaced(image)].filter(Boolean).join(" ")
   const box = find("detail-state")

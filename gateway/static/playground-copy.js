@@ -35,10 +35,10 @@ export const explained = (image, processing, signal) => service.read("api/v1/pro
 export const needsLink = ({ sourceUrl, link }, way) => way === PRIVATE || (!link && (way === "Link" || (way === "<img>" && !sourceUrl)))
 
 /** @type {(preview: Preview) => string[]} */
-export const waysOf = ({ sourceUrl, width }) => WAYS.filter((way) => (way !== BY_PATH || sourceUrl) && (way !== "<img>" || width))
+export const waysOf = ({ image, sourceUrl, width }) => (image.private ? [PRIVATE] : WAYS.filter((way) => (way !== BY_PATH || sourceUrl) && (way !== "<img>" || width)))
 
 /** @type {(preview: Preview, chosen: string) => string} */
-export const wayOf = (preview, chosen) => [chosen, BY_PATH].find((way) => waysOf(preview).includes(way)) ?? "Link"
+export const wayOf = (preview, chosen) => [chosen, BY_PATH, "Link"].find((way) => waysOf(preview).includes(way)) ?? PRIVATE
 
 /** @type {(preview: Preview, way: string) => boolean} */
 export const isByPath = ({ sourceUrl }, way) => Boolean(sourceUrl) && (way === BY_PATH || way === "<img>")

@@ -22,7 +22,7 @@ import { bytes, format } from "./words.js"
 
 /**
  * @typedef {import("./playground-copy.js").Preview} Preview
- * @typedef {{ id: string, owner: string, filename: string, is_copy: boolean, width: number, height: number, size_bytes: number, pages: number | null, duration: number | null, focus: number[] | null, renditions: object, hides: string[], public_from: string | null, public_until: string | null }} Opened
+ * @typedef {{ id: string, owner: string, filename: string, is_copy: boolean, width: number, height: number, size_bytes: number, pages: number | null, duration: number | null, focus: number[] | null, renditions: object, hides: string[], public_from: string | null, public_until: string | null, private: boolean }} Opened
  */
 
 const PAUSE_SECONDS = 0.2
@@ -299,7 +299,7 @@ async function shownPreview() {
 }
 
 function copyShown() {
-  const warning = chosenWay === PRIVATE ? "" : linkWarning([image])
+  const warning = chosenWay === PRIVATE || image.private ? "" : linkWarning([image])
   return copyLater(shownPreview().then(write), "Text", warning)
 }
 

@@ -8,7 +8,7 @@ import { stepsToFollow } from "./fixed-crops.js"
 import { forget } from "./list.js"
 import { title } from "./snippets.js"
 import { upload } from "./uploads.js"
-import { hasWindow, windowOf } from "./window.js"
+import { needsToken, windowOf } from "./window.js"
 
 // An upload may ask for so many. The others are added afterwards.
 const AT_UPLOAD = 20
@@ -65,7 +65,7 @@ async function send(old, file, sizes, tell, signal, uncover) {
   const ending = title(old) === old.filename ? "" : file.name.slice(title({ filename: file.name }).length)
   // With the key, the service passes the tags, the metadata and the window on.
   const kept = old.key ? { key: old.key, replace: true, uncover } : { tags: old.tags, metadata: old.metadata, ...windowOf(old) }
-  const terms = { ...kept, filename: title(old) + ending }
+  const terms = { ...kept, private: old.private, filename: title(old) + ending }
   const bare = () => upload(file, [], tell, signal, { ...terms, processing: "none" })
   if (!sizes.length) return Object.keys(old.renditions).join() === "default" ? upload(file, [], tell, signal, terms) : bare()
   try {
@@ -92,7 +92,7 @@ async function completed(image) {
 
 // Without a key and without sizes, no worker has read the file yet.
 async function checkReadable(image) {
-  if (hasWindow(image)) return checkPreview(image)
+  if (needsToken(image)) return checkPreview(image)
   const link = await wholeLink(image)
   const response = link && (await fetch(link, { headers: { Accept: "image/avif,image/webp,*/*" } }))
   if (response?.status === 409) throw await Refused.of(response)

@@ -3,7 +3,7 @@
 import { IMAGES } from "./api.js"
 import { isLimited, takenAt, wasTakenIn } from "./taken.js"
 import { isEarlier, isReplacing, note } from "./versions.js"
-import { isInWindow } from "./window.js"
+import { isPublic } from "./window.js"
 
 const PAGE = 100
 // The filter's `only`, as the service's `public`.
@@ -57,8 +57,8 @@ export function matches(image, { folder, only, tags, owner, taken, meant }) {
   // Whoever pastes an old link wants to see its picture.
   const isCurrent = (!isEarlier(image) && !isReplacing(image)) || meant.some(({ id }) => id === image.id)
   const isWanted = { failed: image.status === "failed", earlier: isEarlier(image), trash: true }[only] ?? isCurrent
-  const fitsWindow = !(only in PUBLIC) || PUBLIC[only] === isInWindow(image)
-  return isWanted && fitsWindow && Boolean(image.trashed) === (only === "trash") && isBelow(folder) && tags.every(has) && (!owner || image.owner === owner)
+  const fitsPublic = !(only in PUBLIC) || PUBLIC[only] === isPublic(image)
+  return isWanted && fitsPublic && Boolean(image.trashed) === (only === "trash") && isBelow(folder) && tags.every(has) && (!owner || image.owner === owner)
 }
 
 // The text by which a picture is sorted, as the service sorts it. Ids grow with time.

@@ -10,7 +10,7 @@ import { user } from "./session.js"
 import { isSameShape } from "./shapes.js"
 import { isUncropped, sharpOnTile } from "./tile-size.js"
 import { trashedPicture } from "./trash-thumb.js"
-import { hasWindow } from "./window.js"
+import { needsToken } from "./window.js"
 import { resultAddress } from "./window-pictures.js"
 import { isFinal, isShownAsOriginal, isShownByBrowsers, results } from "./words.js"
 
@@ -89,7 +89,7 @@ export class Thumb {
     }
     const made = results(image).filter(isShownByBrowsers).sort((a, b) => a.width - b.width)
     // A picture that was fetched with the token has no link by which `showRemade` would know it.
-    const fetched = hasWindow(image) && made.map(({ sha256 }) => sha256)
+    const fetched = needsToken(image) && made.map(({ sha256 }) => sha256)
     const wanted = `${image.id} ${mustBeUncropped} ${fetched}`
     if (this.#showing === wanted || !isFinal(image) || (image.error && !made.length)) return
     this.#showing = wanted
@@ -114,7 +114,7 @@ export class Thumb {
       else URL.revokeObjectURL(src)
     }
     const fetchInTurn = () => inTurn(() => this.#showing === wanted && fetchResult()).catch(() => {})
-    if (hasWindow(image)) this.#whenSeen(fetchInTurn)
+    if (needsToken(image)) this.#whenSeen(fetchInTurn)
     else this.#picture.src = shownResult(result)
   }
 
@@ -126,7 +126,7 @@ export class Thumb {
   async #make(image, wanted, processing) {
     const original = async () => blobAddress(await patient.download(image, { original: true }))
     // A link would make a source's copy the owner's work, and have its file stored for good.
-    const made = () => (image.is_copy || hasWindow(image) ? patient.preview(image, processing).then(blobAddress) : patient.link(image, processing).then(shown))
+    const made = () => (image.is_copy || needsToken(image) ? patient.preview(image, processing).then(blobAddress) : patient.link(image, processing).then(shown))
     const linked = () => made().catch(async (error) => {
       // The operator allows only presets.
       if (error.status !== 422 || (results(image).length && !isShownAsOriginal(image))) throw error

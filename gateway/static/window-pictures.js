@@ -1,8 +1,8 @@
-// Outside its window, a picture's links give 404. So the page fetches every picture that has a window with its token.
+// A picture's links give 404 outside its window, or if it is private. So the page fetches every such picture with its token.
 
 import { askedAs, patient, shown, shownResult } from "./api.js"
 import { blobAddress } from "./dom.js"
-import { hasWindow } from "./window.js"
+import { needsToken } from "./window.js"
 import { isShownAsOriginal } from "./words.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
@@ -29,7 +29,7 @@ export function addressUntil(blob, signal) {
  * @returns {Promise<string>}
  */
 export async function resultAddress(image, result, signal) {
-  if (!hasWindow(image)) return shownResult(result)
+  if (!needsToken(image)) return shownResult(result)
   if (isShownAsOriginal(result)) return addressUntil(await patient.download(image, { rendition: result.name, signal }), signal)
   // A `blob:` address can't show an SVG safely. With the id in place of the image, the client adds no focus.
   const steps = (await askedAs(result.processing)) ?? result.processing

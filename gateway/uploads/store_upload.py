@@ -10,7 +10,7 @@ The others follow a refusal or an outage. If a cancellation interrupts one, the 
 import asyncio
 import hashlib
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
 
@@ -115,6 +115,10 @@ async def _commit_row(
     ports: Ports, rules: RenditionPolicy, request: UploadRequest, image: Image, idempotency_key: IdempotencyKey | None
 ) -> AddedImage:
     """Adds the image and its jobs to the database, or removes the object if the database refuses them."""
+    is_private_by_default = rules.private_uploads and image.private is None and not image.is_copy
+    if is_private_by_default:
+        image = replace(image, private=True)
+
     with span("commit row", image_id=str(image.id)):
         try:
             quota = None if image.copy else await ports.quotas.quota_of(image.owner, rules.max_stored_bytes)
@@ -127,6 +131,7 @@ async def _commit_row(
                 asks_to_replace=request.options.replace,
                 has_default_steps=request.options.is_default,
                 uncovers=request.options.uncovers,
+                is_private_by_default=is_private_by_default,
             )
         except asyncio.CancelledError:
             await asyncio.shield(find_row_or_remove_object(ports, image))

@@ -23,6 +23,8 @@ CLOSED = {
     "embargoed": {"public_from": NOW + DAY},
     "expired": {"public_until": NOW - DAY},
     "planned": {"public_from": NOW + DAY, "public_until": NOW + 2 * DAY},
+    "private": {"private": True},
+    "private and begun": {"private": True, "public_from": NOW - DAY},
     "over": {"public_from": NOW - 2 * DAY, "public_until": NOW - DAY},
 }
 
@@ -54,6 +56,13 @@ async def test_each_image_is_in_one_of_the_two_lists(images, filters):
     assert await listed(images, public=True, oldest_first=True, **filters) == [*OPEN]
     assert await listed(images, public=False, oldest_first=True, **filters) == [*CLOSED]
     assert await listed(images, public=False, **filters) == [*reversed(CLOSED)]
+
+    private = ["private", "private and begun"]
+    others = [name for name in OPEN | CLOSED if name not in private]
+    assert await listed(images, private=True, oldest_first=True, **filters) == private
+    assert await listed(images, private=False, oldest_first=True, **filters) == others
+    assert await listed(images, private=False, public=False, oldest_first=True, **filters) == others[len(OPEN) :]
+    assert await listed(images, private=True, public=True, **filters) == []
 
 
 async def test_other_owners_and_other_keys_are_left_out(images):

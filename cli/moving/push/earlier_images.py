@@ -1,15 +1,16 @@
 """Keeps `push` from publishing a file again whose image the owner has closed since an earlier run.
 
-The service refuses a file that was trashed. An image with a window or a redaction is still there, and only the notes
-know that it was made of this file.
+The service refuses a file that was trashed. An image that is private, or has a window or a redaction, is still there,
+and only the notes know that it was made of this file.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from common.domain.images.all_pages import at_page
 from common.domain.images.label_checks import checked_window
+from common.domain.images.labels import Labels
 from common.domain.images.page_names import stands_for_pages
-from common.domain.images.window import ALWAYS, Window
+from common.domain.images.window import ALWAYS
 from common.domain.processings.processing import parse
 from common.domain.visibility.hiding import PARTS, Binding
 from common.domain.visibility.uncovering import dropped_step
@@ -49,9 +50,10 @@ async def check_keeps_hidden(client: AsyncClient, image: Image, name: str, steps
         raise Closed(f"Its image {image['id']} hides an area or faces that these steps would show. {ADVICE}")
 
 
-def window_to_keep(images: Iterable[Image]) -> Window:
-    """Returns the window that a file's new image takes over from its earlier images. Raises Closed."""
+def labels_to_keep(images: Collection[Image]) -> Labels:
+    """Returns the window and `private` that a file's new image takes over from its earlier images. Raises Closed."""
     windows = {checked_window(image["public_from"], image["public_until"]) for image in images} - {ALWAYS}
     if len(windows) > 1:
         raise Closed(f"Its images are public at different times. {ADVICE}")
-    return windows.pop() if windows else ALWAYS
+    is_private = any(image.get("private") for image in images)
+    return Labels(private=is_private or None).with_window(windows.pop() if windows else ALWAYS)

@@ -66,7 +66,10 @@ class BegunUpload(NamedTuple):
 
 
 class SavedResult(NamedTuple):
-    """A result's file, with its image's id and its link. Both are None if the notes don't have them."""
+    """A result's file, with its image's id and its link.
+
+    Both are None if the notes don't have them. A private image has no link.
+    """
 
     path: Path
     image_id: str | None = None
@@ -166,7 +169,7 @@ class Notes:
         for target, image_id, link in self._database.execute(query, (_encode_path(source), name, version)):
             path = self._folder / _decode_path(target)
             if path.exists():
-                return SavedResult(path, image_id, link)
+                return SavedResult(path, image_id, link or None)
         return None
 
     def find_pages(self, source: Path, name: str, version: str) -> dict[str, SavedResult]:
@@ -180,7 +183,7 @@ class Notes:
         for page, target, image_id, link in self._database.execute(query, (_encode_path(source), version)):
             stem, _, number = page.rpartition("-")
             if stem == name and number.isdigit():
-                pages[page] = SavedResult(self._folder / _decode_path(target), image_id, link)
+                pages[page] = SavedResult(self._folder / _decode_path(target), image_id, link or None)
         is_whole = f"{name}-1" in pages and all(result.path.exists() for result in pages.values())
         return {page: pages[page] for page in sorted(pages, key=number_of)} if is_whole else {}
 
@@ -194,7 +197,7 @@ class Notes:
     def note_link(self, result: SavedResult, version: str) -> None:
         self._database.execute(
             "REPLACE INTO links VALUES (?, ?, ?, ?)",
-            (self._encode_target(result.path), version, result.image_id, result.link),
+            (self._encode_target(result.path), version, result.image_id, result.link or ""),
         )
 
     def note_content(self, target: Path, version: str) -> None:

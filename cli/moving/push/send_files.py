@@ -16,7 +16,7 @@ from typing import cast
 from uuid import uuid4
 
 from cli.messages import RequestFailed, WrongUsage
-from cli.moving.push.earlier_images import ADVICE, Closed, check_keeps_hidden, existing_images, window_to_keep
+from cli.moving.push.earlier_images import ADVICE, Closed, check_keeps_hidden, existing_images, labels_to_keep
 from cli.moving.push.find_files import FoundFile, find, format_of, missing_option_message, should_send
 from cli.moving.push.notes import Notes, Owner, SavedResult, open_notes
 from cli.moving.push.report import PushReport
@@ -24,9 +24,9 @@ from cli.moving.refused_names import detecting_refused_name
 from cli.running import finishes
 from common.domain.images.image import DEFAULT_NAME
 from common.domain.images.label_checks import folded
+from common.domain.images.labels import Labels
 from common.domain.images.page_names import number_of, page_in, pages_of
 from common.domain.images.rendition import FailureCode
-from common.domain.images.window import ALWAYS, Window
 from common.domain.processings.processing import DEFAULT
 from common.errors import StalledBody, Unreadable
 from common.formats import Format, opt_ins_of
@@ -317,15 +317,15 @@ class _PushRun:
         renditions = (
             None if self._options.default_steps else {name: self._options.renditions[name] for name in versions}
         )
-        window = await self._window_for(source, versions)
-        image = await self._send(source, renditions, window, upload.key)
+        labels = await self._labels_for(source, versions)
+        image = await self._send(source, renditions, labels, upload.key)
         self._notes.note_image(source.path, image["id"])
         return await self._client.wait(image["id"], WAIT_SECONDS)
 
-    async def _window_for(self, source: FoundFile, versions: Mapping[str, str]) -> Window:
-        """Returns the window of a file's new image. Raises Closed."""
+    async def _labels_for(self, source: FoundFile, versions: Mapping[str, str]) -> Labels:
+        """Returns the window and `private` of a file's new image. Raises Closed."""
         if self._options.include_closed:
-            return ALWAYS
+            return Labels()
         earlier = self._notes.earlier_images(source.path, _fingerprint(source))
         images = await existing_images(self._client, {each.id for each in earlier.values()})
         for name, (image_id, version) in earlier.items():
@@ -334,10 +334,10 @@ class _PushRun:
             if image_id in images and version == versions.get(asked_name):
                 steps = self._options.default_steps or self._options.renditions[asked_name]
                 await check_keeps_hidden(self._client, images[image_id], name, steps)
-        return window_to_keep(images.values())
+        return labels_to_keep(images.values())
 
     async def _send(
-        self, source: FoundFile, renditions: Mapping[str, str] | None, window: Window, idempotency_key: str
+        self, source: FoundFile, renditions: Mapping[str, str] | None, labels: Labels, idempotency_key: str
     ) -> Image:
         """Sends the file. Raises Closed if the service keeps it out."""
         try:
@@ -347,8 +347,9 @@ class _PushRun:
                     renditions=renditions,
                     idempotency_key=idempotency_key,
                     tags=self._options.tags,
-                    public_from=window.public_from,
-                    public_until=window.public_until,
+                    public_from=labels.public_from,
+                    public_until=labels.public_until,
+                    private=labels.private,
                     respect_trash=not self._options.include_closed,
                 )
         except Refused as error:

@@ -6,7 +6,7 @@ from email.utils import parsedate_to_datetime
 
 import httpx
 
-from cli.pictures.visitor import find_problems, results_of
+from cli.pictures.visitor import find_problems, links_of, results_of
 from image_processor_client.resources import Image
 
 # The service rounds Last-Modified down by up to three seconds, and its machines' clocks differ.
@@ -25,7 +25,7 @@ async def find_old_pictures(
         has_old_bytes = hashlib.sha256(response.content).hexdigest() in old_hashes
         return has_old_tag or has_old_bytes or _predates(response, new)
 
-    return await find_problems(visitor, {each["url"] for each in results_of(*trashed)}, paths, shows_old_picture)
+    return await find_problems(visitor, links_of(*trashed), paths, shows_old_picture)
 
 
 def _predates(response: httpx.Response, image: Image) -> bool:

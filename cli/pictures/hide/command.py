@@ -177,11 +177,12 @@ async def _check_links(
     problems = await find_old_pictures(anonymous_client, trashed, uploaded, await path_urls(client, uploaded))
     if problems:
         return problem_lines(problems, cache_tags)
-    typer.echo(
-        "Its renditions' links give 404."
-        if results_of(original)
-        else "It has no renditions, so try a link that you shared."
-    )
+    if original["private"]:
+        typer.echo("It is private, and so has no lasting links to check.")
+    elif results_of(original):
+        typer.echo("Its renditions' links give 404.")
+    else:
+        typer.echo("It has no renditions, so try a link that you shared.")
     typer.echo(f"Caches may still hold other links, and URLs by path. {purge_advice(cache_tags)}")
     typer.echo("\n".join(WHERE_IT_REMAINS))
     return []

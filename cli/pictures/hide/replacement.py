@@ -137,6 +137,8 @@ class Replacement:
             metadata=None if self._had_key else current["metadata"],
             public_from=None if self._had_key else current["public_from"],
             public_until=None if self._had_key else current["public_until"],
+            # Also if it is false, which PRIVATE_UPLOADS would change otherwise.
+            private=current["private"],
             processing=None if renditions else "none",
             renditions=first_renditions or None,
         )

@@ -228,6 +228,7 @@ class ImageProcessorStorage(Storage):
             key=self._key_prefix + name,
             filename=PurePosixPath(name).name,
             metadata={UPLOAD_NONCE_FIELD: nonce},
+            private=False,  # A URL by path shows no private image.
         )
         is_new = bool(image["metadata"].get(UPLOAD_NONCE_FIELD) == nonce)
         # An image that was already there belongs to another row, so it must not be deleted.

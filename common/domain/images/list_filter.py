@@ -40,9 +40,10 @@ class ListFilter:
     trashed: bool = False  # only images in the trash, whose `trashed_key` counts as their key; otherwise none of these
     earlier: bool = True  # without it, images that have a `former_key` and no key are left out
     only_earlier: bool = False  # only those images
-    # Whether an image is outside the trash, and within its window now. A cursor is tied to a filter's `repr`, so this
-    # field and the next three stay out of that, and gateways of different releases take each other's cursors.
+    # Whether an image is not private, outside the trash, and within its window now. A cursor is tied to a filter's
+    # `repr`, so this field and the others without one let gateways of different releases take each other's cursors.
     public: bool | None = field(default=None, repr=False)
+    private: bool | None = field(default=None, repr=False)
     taken_from: date | None = field(default=None, repr=False)  # both days count, and undated images are left out
     taken_until: date | None = field(default=None, repr=False)
     by_taken: bool = field(default=False, repr=False)  # the latest first, and then the undated ones, the newest first

@@ -26,15 +26,17 @@ from common.domain.sources.source import NO_PICTURE
 from common.domain.steps import Hidden, Step, Watermark
 from common.domain.steps.arguments import Point
 from common.domain.visibility.hiding import Binding, hidden_by, hiding_steps, path_bindings_of
-from common.errors import ImageNotFound, ImageTrashed, NotYetPublic
+from common.errors import ImageNotFound, ImagePrivate, ImageTrashed, NotYetPublic
 
 
 class Way(Enum):
     """How a viewer asks for a picture."""
 
     LOGIN = auto()
-    # With a login, for a new link or its preview.
+    # With a login, for a new private link or a preview.
     NEW_LINK = auto()
+    # With a login, for a new link that isn't private.
+    NEW_PUBLIC_LINK = auto()
     # As the watermark of a picture by path that may be made already.
     KEPT_WATERMARK = auto()
     PRIVATE_LINK = auto()
@@ -66,6 +68,7 @@ class Viewer(NamedTuple):
 
 OWNER = Viewer(Way.LOGIN)
 LINK_MAKER = Viewer(Way.NEW_LINK)
+PUBLIC_LINK_MAKER = Viewer(Way.NEW_PUBLIC_LINK)
 KEPT_WATERMARK = Viewer(Way.KEPT_WATERMARK)
 PRIVATE_LINK_HOLDER = Viewer(Way.PRIVATE_LINK)
 LINK_HOLDER = Viewer(Way.LINK)
@@ -207,11 +210,15 @@ _WHOLE_PICTURE = View()
 def view_of(viewer: Viewer, standing: Standing, covers: Iterable[Cover] = ()) -> View:
     """Returns what must stay hidden from the viewer. `covers` are those of the source whose path is asked for.
 
-    Raises ImageNotFound if the viewer gets nothing now, and ImageTrashed for a new link to the trash.
+    Raises ImageNotFound if the viewer gets nothing now, ImageTrashed for a new link to the trash, and ImagePrivate
+    for a new public link to a private image.
     """
-    if viewer.way is Way.NEW_LINK and standing.is_trashed:
+    is_new_link = viewer.way in (Way.NEW_LINK, Way.NEW_PUBLIC_LINK)
+    if is_new_link and standing.is_trashed:
         raise ImageTrashed
-    if viewer.way in (Way.LOGIN, Way.NEW_LINK):
+    if viewer.way is Way.NEW_PUBLIC_LINK and standing.is_private:
+        raise ImagePrivate
+    if is_new_link or viewer.way is Way.LOGIN:
         return _WHOLE_PICTURE
     if standing.is_trashed or standing.is_refused or standing.is_being_erased:
         raise _missing(viewer)

@@ -71,6 +71,7 @@ WithKeys = Annotated[bool, Query(description="`true` adds the keys that end at t
 Public = Annotated[
     bool | None, Query(description="`true` lists only the images that are public now, and `false` only the others")
 ]
+Private = Annotated[bool | None, Query(description="`true` lists only private images, and `false` only the others")]
 # Pydantic alone would read a number as seconds since 1970.
 Day = Annotated[date, BeforeValidator(lambda text: date.strptime(text, "%Y-%m-%d"))]
 TakenFrom = Annotated[Day | None, Query(description="only images that were taken on this day or later")]
@@ -163,6 +164,7 @@ async def list_page(
     only_earlier: OnlyEarlier = False,
     former_key: FormerKey = None,
     public: Public = None,
+    private: Private = None,
     taken_from: TakenFrom = None,
     taken_until: TakenUntil = None,
 ) -> Response:
@@ -190,6 +192,7 @@ async def list_page(
         earlier=earlier,
         only_earlier=only_earlier,
         public=public,
+        private=private,
         taken_from=taken_from,
         taken_until=taken_until,
         by_taken=order == "taken",
@@ -198,6 +201,8 @@ async def list_page(
     query = [caller.subject, repr(replace(wanted, tags=tuple(sorted(tags))))]
     if public is not None:
         query.append(f"public={public}")
+    if private is not None:
+        query.append(f"private={private}")
     if wanted.by_taken or taken_from or taken_until:
         query.append(f"taken {order} {taken_from} {taken_until}")
     after, after_taken = (None, "") if cursor is None else image_in(cursor, *query)

@@ -10,7 +10,6 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field
 
 from common.domain.images.filenames import safe_name
-from common.domain.images.window import Window
 from common.resources import ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, has_body
@@ -19,7 +18,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import ImageRequest, read_json
 from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import KeyHeader, body_in_time, note_if_client_left
-from gateway.requests.windows import refuse_window
+from gateway.requests.windows import CLOSING_FIELDS, refuse_closing
 from gateway.responses.reading import json_response
 from gateway.responses.uploads import abridged_if_large, respond_after_wait, respond_at_once
 from gateway.responses.waiting import will_wait
@@ -97,7 +96,7 @@ async def announce_upload(caller: Caller, gateway: InGateway, request: Request) 
 
 async def put_announced_file(secret: str, gateway: InGateway, request: Request) -> Response:
     """Takes the file of a direct upload, where clients can't reach the object store."""
-    refuse_window(request.query_params, _ANNOUNCE_WINDOW)
+    refuse_closing(request.query_params, _ANNOUNCE_WINDOW)
 
     @asynccontextmanager
     async def open_body() -> AsyncIterator[AsyncIterator[bytes]]:
@@ -119,7 +118,7 @@ Repeat it to get the same image."""
     request_id = request.state.request_id
     async with gateway.limits.uploads.slot(caller.payer):
         if has_body(request):
-            await _refuse_window_in_body(request)
+            await _refuse_closing_in_body(request)
         image = await complete_direct_upload(
             gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id
         )
@@ -132,11 +131,12 @@ Repeat it to get the same image."""
     return await respond_after_wait(request, gateway, caller, image)
 
 
-async def _refuse_window_in_body(request: Request) -> None:
-    """Looks for a window's fields in a body that is otherwise ignored. JSON and forms spell their names alike."""
+async def _refuse_closing_in_body(request: Request) -> None:
+    """Looks for the CLOSING_FIELDS in a body that is otherwise ignored, be it JSON or a form."""
     body = bytearray()
     async for chunk in with_min_rate(request.stream()):
         body += chunk
         if len(body) > FORM_ALLOWANCE_BYTES:
             break
-    refuse_window((name for name in Window._fields if name.encode() in body), _ANNOUNCE_WINDOW)
+    found = (name for name in CLOSING_FIELDS if f'"{name}"'.encode() in body or f"{name}=".encode() in body)
+    refuse_closing(found, _ANNOUNCE_WINDOW)

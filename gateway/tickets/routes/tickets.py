@@ -16,7 +16,6 @@ from common.domain.accounts.payer import Payer
 from common.domain.accounts.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.image import Image
-from common.domain.images.window import Window
 from common.domain.steps.arguments import MAX_SIDE
 from common.errors import ImageNotFound, Unavailable
 from common.formats import opt_ins_of
@@ -28,7 +27,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import OptionsRequest, read_json
 from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import FIELDS, KeyHeader, received_form
-from gateway.requests.windows import refuse_window
+from gateway.requests.windows import CLOSING_FIELDS, refuse_closing
 from gateway.responses.reading import NO_STORE, add_read, image_resource, json_response
 from gateway.responses.waiting import awaited
 from gateway.state import MAX_HELD_RENDITIONS, Gateway, InGateway
@@ -42,11 +41,11 @@ TICKET = f"{TICKET_PREFIX}{{secret}}"
 # If a form has several files, the one with such a name is the picture. Some versions of Uppy call it files[].
 _ONLY_THE_FILE = FormFields(
     file=(*FIELDS.file, "files[]"),
-    texts=dict.fromkeys(Window._fields, 1),  # read only to be refused
+    texts=dict.fromkeys(CLOSING_FIELDS, 1),  # read only to be refused
     is_ignored=lambda _: True,
     takes_any_file=True,
 )
-_ISSUER_SETS_WINDOW = f"Only the ticket's issuer sets a window, in POST {TICKETS}"
+_ISSUER_SETS_WINDOW = f"Only the ticket's issuer sets a window or `private`, in POST {TICKETS}"
 _FORM = {"type": "object", "properties": {"image": {"type": "string", "format": "binary"}}, "required": ["image"]}
 _OF_FILE = ("content_type", "size_bytes", "sha256", "width", "height")
 _OF_RENDITION = ("status", "processing", "attempts", "error", "result")
@@ -155,12 +154,12 @@ async def delete_ticket(caller: Caller, gateway: InGateway, ticket_id: TicketId)
 
 async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, key: KeyHeader = None) -> Response:
     """Send a picture, from any origin. The ticket says what is made of it. `Prefer: wait=N` waits for the results."""
-    refuse_window(request.query_params, _ISSUER_SETS_WINDOW)
+    refuse_closing(request.query_params, _ISSUER_SETS_WINDOW)
 
     @asynccontextmanager
     async def receive(payer: Payer, max_bytes: int) -> AsyncIterator[ReceivedForm]:
         async with received_form(request, gateway, payer, _ONLY_THE_FILE, max_bytes) as form:
-            refuse_window((name for name, texts in form.texts.items() if any(texts)), _ISSUER_SETS_WINDOW)
+            refuse_closing((name for name, texts in form.texts.items() if any(texts)), _ISSUER_SETS_WINDOW)
             yield form
 
     request_id = request.state.request_id

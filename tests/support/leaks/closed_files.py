@@ -41,7 +41,7 @@ class ClosedFiles:
         self.doubtful = {each for each in self.doubtful if each[0] != key}
 
     def update(self, before: Images, after: Images, was_guarded: Callable[[Resource], bool]) -> None:
-        """Follows one operation. `was_guarded`: whether an image hid something, or its window was closed or ended."""
+        """Follows one operation. `was_guarded`: an image hid something, was closed, or its window had an end."""
         holders = holders_of(after)
         for key, former in holders_of(before).items():
             self._keys.setdefault(former["id"], set()).add(key)

@@ -113,6 +113,8 @@ def upload_as(scene: Scene, key: str, file: bytes, renditions: dict[str, str], e
 
 def _upload(scene: Scene, key: str, file: bytes, *, replace: bool) -> Steps:
     edges = scene.any_edges(may_remove=False) if scene.rng.random() < 0.25 else {}
+    if scene.rng.random() < 0.25:
+        edges |= {"private": scene.rng.random() < 0.5}
     uncover = replace and scene.says_so()
     return upload_as(scene, key, file, _any_renditions(scene, key), edges, replace=replace, uncover=uncover)
 

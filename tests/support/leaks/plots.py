@@ -23,7 +23,7 @@ class Plot(NamedTuple):
     extension: str = "png"
 
 
-def _upload_origins_file(scene: Scene, steps: str | None, **edges: str) -> Steps:
+def _upload_origins_file(scene: Scene, steps: str | None, **edges: str | bool) -> Steps:
     return upload_as(scene, scene.keys[0], scene.origins_file, {"default": steps} if steps else {}, edges)
 
 
@@ -38,6 +38,15 @@ def upload_outside_window(scene: Scene) -> Steps:
 def upload_and_close_window(scene: Scene) -> Steps:
     yield from _upload_origins_file(scene, "resize:200")
     yield from withdrawals.set_edges(scene, an_image(scene), scene.closing_edge())
+
+
+def upload_private(scene: Scene) -> Steps:
+    return _upload_origins_file(scene, "resize:200", private=True)
+
+
+def upload_and_make_private(scene: Scene) -> Steps:
+    yield from _upload_origins_file(scene, "resize:200")
+    yield from withdrawals.make_private(scene)
 
 
 def upload_and_redact(scene: Scene) -> Steps:
@@ -76,6 +85,9 @@ ONE_KEY = Plot(
         upload_redacted,
         upload_outside_window,
         upload_and_close_window,
+        upload_private,
+        upload_and_make_private,
+        withdrawals.set_privacy_of_copy,
         upload_and_redact,
         upload_and_trash,
         replace_by_embargoed_photo,
@@ -101,6 +113,8 @@ UNCHANGED_FILE = Plot(
         operations.delete: 2,
         operations.purge: 1,
         withdrawals.set_window: 2,
+        withdrawals.make_private: 1,
+        withdrawals.end_privacy: 1,
         withdrawals.take_down_by_id: 1,
         withdrawals.lift: 4,
     },

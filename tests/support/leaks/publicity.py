@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from tests.support.leaks.closed_files import Images, Resource, holders_of
 
-Edges = dict[str, str | None]
+# What a request says about a window's edges, or about `private`.
+Edges = dict[str, str | bool | None]
 
 # The edges lie so far off that no window opens or closes during a search.
 PAST_START = "2001-01-01T00:00:00Z"
@@ -20,24 +21,42 @@ FUTURE_END = "2091-01-01T00:00:00Z"
 
 
 class Window(NamedTuple):
+    """When an image is public. A private one never is."""
+
     public_from: str | None = None
     public_until: str | None = None
+    private: bool = False
 
     @property
     def is_open(self) -> bool:
+        if self.private:
+            return False
         now = datetime.now(UTC)
         has_begun = self.public_from is None or datetime.fromisoformat(self.public_from) <= now
         return has_begun and (self.public_until is None or now < datetime.fromisoformat(self.public_until))
 
     def inheriting(self, earlier: Window) -> Window:
-        return Window(self.public_from or earlier.public_from, self.public_until or earlier.public_until)
+        return Window(
+            self.public_from or earlier.public_from,
+            self.public_until or earlier.public_until,
+            self.private or earlier.private,
+        )
 
     def narrowed(self, other: Window) -> Window:
         starts = filter(None, [self.public_from, other.public_from])
         ends = filter(None, [self.public_until, other.public_until])
         return Window(
-            max(starts, key=datetime.fromisoformat, default=None), min(ends, key=datetime.fromisoformat, default=None)
+            max(starts, key=datetime.fromisoformat, default=None),
+            min(ends, key=datetime.fromisoformat, default=None),
+            self.private or other.private,
         )
+
+
+def _changed_part(window: Window, before: Window) -> Window:
+    """The owner may have published an earlier version by itself. Only a new closing of the same kind ends that."""
+    has_same_times = window._replace(private=False) == before._replace(private=False)
+    times = Window() if has_same_times else window
+    return times._replace(private=window.private and not before.private)
 
 
 class HiddenFile(NamedTuple):
@@ -105,13 +124,15 @@ class Publicity:
         self._asked_edges = {}
 
         for image in images.values():
-            self._narrow(image["id"], Window(image["public_from"], image["public_until"]))
+            self._narrow(image["id"], Window(image["public_from"], image["public_until"], image["private"]))
         for key in before.keys() & holders.keys():
+            old_id, old_window = old_windows[key]
             window = self.window_of(holders[key]["id"])
-            if old_windows[key] != (holders[key]["id"], window):
-                for image in images.values():
-                    if image["former_key"] == key and not image["key"] and not image["trashed"]:
-                        self._narrow(image["id"], window)
+            if old_id == holders[key]["id"]:
+                window = _changed_part(window, old_window)
+            for image in images.values():
+                if image["former_key"] == key and not image["key"] and not image["trashed"]:
+                    self._narrow(image["id"], window)
         self._ended -= {image["id"] for image in images.values() if image["trashed"]}
         self._images = images
 

@@ -55,6 +55,8 @@ def offered_pictures(scene: Scene) -> Iterator[Visit]:
     The image's own `result` must hide the marker if its first rendition does, however that got its steps.
     """
     for image in scene.model.uploads:
+        if image["private"]:
+            continue
         expected = scene.model.in_chosen_picture(image["id"])
         if image["result"] and (not image["hides"] or scene.model.hiding_of(image["id"]).by_path):
             yield _link(scene, image, image["result"]["url"], expected)
@@ -70,6 +72,10 @@ def offered_pictures(scene: Scene) -> Iterator[Visit]:
 @way_out
 def renditions(scene: Scene) -> Iterator[Visit]:
     for image in scene.model.uploads:
+        if image["private"]:
+            results = [each["result"] for each in (image, *image["renditions"].values()) if each["result"]]
+            assert not any(result["url"] for result in results), f"the private image {image['id']} has a link"
+            continue
         if image["result"]:
             yield _link(scene, image, image["result"]["url"], Marker.ANYTHING)
         for name, rendition in image["renditions"].items():

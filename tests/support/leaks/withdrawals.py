@@ -17,7 +17,7 @@ def set_edges(scene: Scene, image: Resource, edges: Edges) -> Steps:
     intent = Intent()
     if scene.change("PATCH", f"images/{image['id']}", json=edges):
         scene.model.publicity.set_window(image["id"], edges)
-        is_closing = not {FUTURE_START, PAST_END}.isdisjoint(edges.values())
+        is_closing = not {FUTURE_START, PAST_END, True}.isdisjoint(edges.values())
         intent = Intent(concerns=subject, publishes=() if is_closing else [subject])
     scene.refresh()
     yield intent
@@ -38,6 +38,23 @@ def clear_window(scene: Scene) -> Steps:
 @operation(weight=2)
 def set_window_of_copy(scene: Scene) -> Steps:
     return set_edges(scene, a_copy(scene), scene.any_edges(may_remove=True))
+
+
+@operation(weight=5)
+def make_private(scene: Scene) -> Steps:
+    image = an_image(scene, lambda image: image["key"] or scene.rng.random() < 0.3)
+    return set_edges(scene, image, {"private": True})
+
+
+@operation(weight=6)
+def end_privacy(scene: Scene) -> Steps:
+    return set_edges(scene, an_image(scene, lambda image: image["private"]), {"private": False})
+
+
+@operation(weight=2)
+def set_privacy_of_copy(scene: Scene) -> Steps:
+    copy = a_copy(scene)
+    return set_edges(scene, copy, {"private": not copy["private"]})
 
 
 def _take_down(scene: Scene, image: Resource, path: str, **body: str) -> Steps:
@@ -61,7 +78,7 @@ def take_down_by_url(scene: Scene) -> Steps:
     """Names an upload by its link or its path."""
     image = an_image(scene)
     url = scene.rng.choice(DIALECTS)(path_of(image["key"]), WHOLE)
-    if image["result"] and scene.rng.random() < 0.3:
+    if image["result"] and not image["private"] and scene.rng.random() < 0.3:
         url = image["result"]["url"]
     return _take_down(scene, image, "takedowns", url=url)
 

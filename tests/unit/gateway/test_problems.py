@@ -32,6 +32,7 @@ CONTRACT = {
     (406, "not-acceptable"),
     (409, "hidden-file"),
     (409, "trashed-file"),
+    (409, "private-image"),
     (409, "key-taken"),
     (409, "would-uncover"),
     (409, "rendition-of-upload"),

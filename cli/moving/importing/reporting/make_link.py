@@ -27,7 +27,7 @@ async def _link_of_rendition(client: AsyncClient, image: Image, name: str) -> st
     """Returns a link with the steps of a rendition, which may still be waiting for hiding steps."""
     rendition = image["renditions"][name]
     steps = image["hiding_renditions"].get(name, rendition["processing"])
-    if rendition["result"] and rendition["processing"] == steps:
+    if rendition["result"] and rendition["result"]["url"] and rendition["processing"] == steps:
         return rendition["result"]["url"]
     return await _new_link(client, image, steps, f"The steps of its rendition {name} are refused.")
 

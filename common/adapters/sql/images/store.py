@@ -134,6 +134,7 @@ class ImageStore(SlottedStore):
         doesn't differ, it gets the image's labels. If the key is free, the image is stored without `replaces`.
         Raises KeyTaken if the image hides less than the holder, unless it `uncovers`. A waiting replacement with the
         same file counts as the holder if it has a redact step, or if the holder has the file too.
+        `is_private_by_default`: as in `KeyRequest`.
         """
         is_copy = image.copy is not None
         if is_copy:

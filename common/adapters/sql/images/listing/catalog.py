@@ -29,7 +29,7 @@ from common.adapters.sql.images.listing.folders import (
     matches,
 )
 from common.adapters.sql.images.listing.long_documents import read_long_document
-from common.adapters.sql.images.listing.outside_window import ids_outside_window, is_outside_window
+from common.adapters.sql.images.listing.outside_window import candidate_queries, is_outside_window
 from common.adapters.sql.images.listing.paging import Paging, written_out
 from common.adapters.sql.images.listing.rare_images import NEXT_IMAGES, are_few, is_among, rare_ids
 from common.adapters.sql.images.listing.search import has_words, name_contains
@@ -41,7 +41,7 @@ from common.adapters.sql.images.listing.tags import is_any_rarer, tagged
 from common.adapters.sql.images.listing.taken import Condition, DatedPages, ids_taken, taken_conditions
 from common.adapters.sql.images.listing.trash_and_versions import IS_EARLIER, counted_tags, is_of, trash_page
 from common.adapters.sql.images.rows import read_images, whole_images
-from common.adapters.sql.images.tables import IMAGES, IN_TRASH, RENDITIONS, TAGS
+from common.adapters.sql.images.tables import IMAGES, IN_TRASH, IS_PRIVATE, RENDITIONS, TAGS
 from common.adapters.sql.index_order import unindexed
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.selection import select_ids
@@ -238,10 +238,11 @@ class Catalog(SlottedStore):
             return await self._find_in_trash(connection, search)
         if search.wanted.any_of:
             return await self._find_among(connection, search, _ids_with(search.wanted.any_of, search.wanted.owner))
-        if search.wanted.public is False and not search.is_narrow:
-            rows = await self._find_outside_window(connection, search)
-            if rows is not None:
-                return rows
+        if not search.is_narrow:
+            for next_ids in candidate_queries(search.wanted, self._db.current_time(), search.paging, NEXT_IMAGES):
+                rows = await self._find_in_next(connection, search, next_ids)
+                if rows is not None:
+                    return rows
         if not search.is_narrow and (candidates := rare_ids(search.wanted)) is not None:
             return await self._find_rare(connection, search, candidates)
         if not search.is_narrow and search.wanted.status in BACKLOG_STATUSES:
@@ -284,12 +285,13 @@ class Catalog(SlottedStore):
             return await pages.sorted_rows(connection, [is_candidate], conditions)
         return await pages.find(connection, conditions, search.tag_variants)
 
-    async def _find_outside_window(self, connection: AsyncConnection, search: _Search) -> Sequence[Row] | None:
-        """Reads a page from the next images that are outside their windows.
+    async def _find_in_next(
+        self, connection: AsyncConnection, search: _Search, next_ids: Select[Any]
+    ) -> Sequence[Row] | None:
+        """Reads a page from the images that one of the `candidate_queries` finds.
 
         Returns None if they don't fill it, and more follow. Another filter is rarer then, and has the better index.
         """
-        next_ids = ids_outside_window(self._db.current_time(), search.paging, NEXT_IMAGES)
         ids = list(await connection.scalars(next_ids, search.paging.parameters))
         if not ids:
             return []
@@ -405,6 +407,8 @@ def _plain_conditions(wanted: ListFilter, *, is_postgres: bool) -> list[ColumnEl
         conditions.append(name_contains(wanted.name, is_postgres=is_postgres))
     if wanted.words:
         conditions.append(has_words(wanted.words, is_postgres=is_postgres))
+    if wanted.private is not None:
+        conditions.append(unindexed(IS_PRIVATE if wanted.private else ~IS_PRIVATE))
     if wanted.status is not None:
         conditions.append(joint_status_is(wanted.status))
     return conditions
