@@ -171,6 +171,9 @@
 ## processing of an upload that names no processing and no rendition. Give steps, a preset as @NAME, or none to store only the original
 # default_processing: resize:800|grayscale
 
+## make every new upload private unless it says private=false. Stored images and the copies of sources stay as they are
+# private_uploads: false
+
 ## copy the author, copyright, credit line, licence and the label of a generated picture into new results; all other metadata is still removed
 # keep_copyright: false
 

@@ -91,7 +91,7 @@ async def test_a_match_behind_many_other_closed_windows_is_found(images, monkeyp
         await add(images, name, **window)
 
     assert await listed(images, public=False, tags=["rare"]) == ["rare"]
-    assert len(await listed(images, limit=10, public=False)) == 5
+    assert len(await listed(images, limit=10, public=False)) == len(CLOSED) + 1
 
 
 @pytest.mark.parametrize("images", ["sqlite"], indirect=True)
