@@ -191,6 +191,7 @@ async def test_the_description_names_every_operation(world: World) -> None:
         "original_size",
         "public_from",
         "public_until",
+        "private",
     }
 
 
