@@ -32,6 +32,7 @@ class Library:
         former_key: str | None = None,
         public: bool | None = None,
         private: bool | None = None,
+        hold: bool | None = None,
         taken_from: date | str | None = None,
         taken_until: date | str | None = None,
     ) -> AsyncGenerator[Image]:
@@ -53,6 +54,7 @@ class Library:
             former_key: A key that the image has lost to a replacement.
             public: True lists only the images that are public now, and False only the others.
             private: True lists only private images, and False only the others.
+            hold: True lists only the images that are on hold, and False only the others.
             taken_from, taken_until: The first and the last day on which the photos were taken.
         """
         parameters = request_fields(
@@ -70,6 +72,7 @@ class Library:
             earlier=earlier,
             public=public,
             private=private,
+            hold=hold,
             taken_from=json_value(taken_from),
             taken_until=json_value(taken_until),
         )

@@ -270,6 +270,8 @@ export interface Filter {
   earlier?: boolean
   /** `true` lists only the images that are public now, and `false` only the others. */
   public?: boolean
+  /** `true` lists only the images that are on hold, and `false` only the others. */
+  hold?: boolean
   /** `true` lists only private images, and `false` only the others. */
   private?: boolean
   status?: Status

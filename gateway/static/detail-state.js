@@ -81,7 +81,7 @@ export async function recheckOpened() {
   if (!stored) return
   const found = await service.get(stored.id)
   if (found.id !== stored?.id) return
-  if (["trashed", "key", "public_from", "public_until", "private"].some((name) => found[name] !== stored[name])) await refresh(found.id)
+  if (["trashed", "key", "public_from", "public_until", "hold", "private"].some((name) => found[name] !== stored[name])) await refresh(found.id)
 }
 
 export function edit(fields) {

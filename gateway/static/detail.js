@@ -158,7 +158,8 @@ function showState() {
   const effect = image.private ? "Only a login and private links show it." : "Its links and paths show nothing now."
   const notPublic = whyNotPublic(image) && `${whyNotPublic(image)}. ${effect}`
   const onlySizes = image.original_deleted_at && "Its original was deleted. Its sizes stay, but no new size can be made."
-  const text = [error?.detail, advice, delayed, waiting, notPublic, earlier, onlySizes, whyNotReplaced(image)].filter(Boolean).join(" ")
+  const held = image.hold && "This picture is on hold. Nothing deletes it for good until an admin ends the hold."
+  const text = [error?.detail, advice, delayed, waiting, notPublic, held, earlier, onlySizes, whyNotReplaced(image)].filter(Boolean).join(" ")
   const box = find("detail-state")
   if (box.dataset.shown === id + text) return
   box.dataset.shown = id + text

@@ -57,4 +57,4 @@ export async function recheckList() {
   rereadFolders()
 }
 
-const placeOf = (/** @type {Image | undefined} */ image) => JSON.stringify([image?.key, image?.filename, image?.trashed_at, image?.public_from, image?.public_until, image?.private])
+const placeOf = (/** @type {Image | undefined} */ image) => JSON.stringify([image?.key, image?.filename, image?.trashed_at, image?.public_from, image?.public_until, image?.private, image?.hold])

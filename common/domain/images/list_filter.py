@@ -44,6 +44,7 @@ class ListFilter:
     # `repr`, so this field and the others without one let gateways of different releases take each other's cursors.
     public: bool | None = field(default=None, repr=False)
     private: bool | None = field(default=None, repr=False)
+    hold: bool | None = field(default=None, repr=False)
     taken_from: date | None = field(default=None, repr=False)  # both days count, and undated images are left out
     taken_until: date | None = field(default=None, repr=False)
     by_taken: bool = field(default=False, repr=False)  # the latest first, and then the undated ones, the newest first

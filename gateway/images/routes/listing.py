@@ -72,6 +72,7 @@ Public = Annotated[
     bool | None, Query(description="`true` lists only the images that are public now, and `false` only the others")
 ]
 Private = Annotated[bool | None, Query(description="`true` lists only private images, and `false` only the others")]
+Hold = Annotated[bool | None, Query(description="`true` lists only images on hold, and `false` only the others")]
 # Pydantic alone would read a number as seconds since 1970.
 Day = Annotated[date, BeforeValidator(lambda text: date.strptime(text, "%Y-%m-%d"))]
 TakenFrom = Annotated[Day | None, Query(description="only images that were taken on this day or later")]
@@ -165,6 +166,7 @@ async def list_page(
     former_key: FormerKey = None,
     public: Public = None,
     private: Private = None,
+    hold: Hold = None,
     taken_from: TakenFrom = None,
     taken_until: TakenUntil = None,
 ) -> Response:
@@ -193,6 +195,7 @@ async def list_page(
         only_earlier=only_earlier,
         public=public,
         private=private,
+        hold=hold,
         taken_from=taken_from,
         taken_until=taken_until,
         by_taken=order == "taken",
@@ -203,6 +206,8 @@ async def list_page(
         query.append(f"public={public}")
     if private is not None:
         query.append(f"private={private}")
+    if hold is not None:
+        query.append(f"hold={hold}")
     if wanted.by_taken or taken_from or taken_until:
         query.append(f"taken {order} {taken_from} {taken_until}")
     after, after_taken = (None, "") if cursor is None else image_in(cursor, *query)

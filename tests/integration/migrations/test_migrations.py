@@ -100,6 +100,7 @@ async def test_the_revisions_make_the_tables(migrated: str) -> None:
         "worker_reports",
         "backlog_counts",
         "retention_clock",
+        "sign_of_life",
         "retention_rules",
         "retired_results",
         "deletions",

@@ -28,6 +28,7 @@ from common.adapters.sql.images.listing.folders import (
     ids_in_folder,
     matches,
 )
+from common.adapters.sql.images.listing.held_images import held_ids
 from common.adapters.sql.images.listing.long_documents import read_long_document
 from common.adapters.sql.images.listing.outside_window import candidate_queries, is_outside_window
 from common.adapters.sql.images.listing.paging import Paging, written_out
@@ -239,7 +240,9 @@ class Catalog(SlottedStore):
         if search.wanted.any_of:
             return await self._find_among(connection, search, _ids_with(search.wanted.any_of, search.wanted.owner))
         if not search.is_narrow:
-            for next_ids in candidate_queries(search.wanted, self._db.current_time(), search.paging, NEXT_IMAGES):
+            queries = [held_ids(search.paging, NEXT_IMAGES)] if search.wanted.hold else []
+            queries += candidate_queries(search.wanted, self._db.current_time(), search.paging, NEXT_IMAGES)
+            for next_ids in queries:
                 rows = await self._find_in_next(connection, search, next_ids)
                 if rows is not None:
                     return rows
@@ -407,6 +410,8 @@ def _plain_conditions(wanted: ListFilter, *, is_postgres: bool) -> list[ColumnEl
         conditions.append(name_contains(wanted.name, is_postgres=is_postgres))
     if wanted.words:
         conditions.append(has_words(wanted.words, is_postgres=is_postgres))
+    if wanted.hold is not None:
+        conditions.append(unindexed(_C.hold if wanted.hold else ~_C.hold))
     if wanted.private is not None:
         conditions.append(unindexed(IS_PRIVATE if wanted.private else ~IS_PRIVATE))
     if wanted.status is not None:
