@@ -10,7 +10,7 @@ import { hidesPart } from "./typed-hiding.js"
 
 /**
  * @typedef {object} Preview
- * @property {{ id: string, is_copy: boolean }} image
+ * @property {{ id: string, is_copy: boolean, private: boolean }} image
  * @property {string} processing as it was asked for
  * @property {string} chosen the steps that the service ran, with `format:auto` decided
  * @property {string | null} sourceUrl

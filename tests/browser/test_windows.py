@@ -163,3 +163,25 @@ def test_refreshing_a_copy_that_isnt_public_doesnt_call_it_missing(page, shop, o
     detail.get_by_role("button", name="Refresh").click()
 
     expect(page.locator("#said")).to_contain_text("The source has no newer file")
+
+
+def test_the_owner_makes_a_picture_private_and_still_sees_it(page, stack):
+    image = stored(stack, "receipt.jpg")
+    detail = opened(page, stack, image)
+    detail.get_by_text("Public always").click()
+
+    detail.get_by_role("button", name="Make it private").click()
+
+    expect(detail.locator("#detail-state")).to_contain_text("Private. Only a login and private links show it.")
+    expect_loaded(detail.locator("#large img[src^='blob:']"))
+    expect(detail.locator("#copy-as")).to_be_hidden()
+    expect(detail.get_by_role("button", name="Private link")).to_be_visible()
+    expect(row(page, "receipt.jpg")).to_contain_text("Private")
+    expect_loaded(row(page, "receipt.jpg").locator("img[src^='blob:']"))
+    assert read(stack, image)["private"]
+    assert_accessible(page)
+
+    detail.get_by_role("button", name="End its privacy").click()
+
+    expect(detail.locator("#copy-as")).to_be_visible()
+    assert not read(stack, image)["private"]

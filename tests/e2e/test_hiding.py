@@ -391,6 +391,16 @@ def test_the_copy_keeps_the_window(url, client, tmp_path, has_key):
     assert get(new["result"]["url"]).status_code == 404
 
 
+def test_the_copy_stays_private(url, client, tmp_path):
+    old = upload(client, tmp_path, "white", (51, 33), key=None, private=True)
+
+    code, _, errors = hide(url, old, CORNER)
+
+    assert code == 0, errors
+    [new] = client.images(key=old["id"])
+    assert (new["private"], new["result"]["url"]) == (True, None)
+
+
 @pytest.mark.parametrize(("size", "code"), [((80, 60), 1), ((40, 30), 0)])
 def test_a_file_must_keep_the_size_if_a_rendition_hides_an_area(url, client, tmp_path, size, code):
     old = upload(client, tmp_path, "white", (40, 30), processing=CORNER)

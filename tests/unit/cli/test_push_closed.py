@@ -60,6 +60,17 @@ async def test_the_new_image_keeps_the_window(client, pushed):
     assert [image["public_from"] for image in images] == [None, EMBARGO, EMBARGO, EMBARGO]
 
 
+async def test_the_new_image_stays_private(client, pushed):
+    _, [first] = await pushed()
+    await client.update(first["id"], private=True)
+
+    report, _ = await pushed()
+    _, images = await pushed(include_closed=True)
+
+    assert report.done == 1
+    assert [image["private"] for image in images] == [False, True, True]
+
+
 async def test_a_picture_that_was_redacted_since_is_skipped(world, pushed):
     _, [first] = await pushed()
     path = f"/api/v1/images/{first['id']}/renditions/default"

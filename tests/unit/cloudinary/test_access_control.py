@@ -31,6 +31,13 @@ async def test_an_upload_sets_the_window_and_responses_show_it():
         assert (await shop.http.get(A)).status_code == 404
 
 
+async def test_an_upload_is_public_in_spite_of_private_uploads():
+    async with cloud(settings={"private_uploads": True}) as shop:
+        await shop.upload(public_id="a")
+
+        assert await shop.colour(A) == "red"
+
+
 async def test_explicit_and_update_replace_the_whole_window():
     async with cloud() as shop:
         await shop.upload(public_id="a", access_control=anonymous(end=END))
