@@ -15,7 +15,7 @@ from common.errors import InvalidParameter
 from common.resources import Addresses, ImageResource
 from gateway.images.delete_image import delete_rendition
 from gateway.images.put_rendition import put_rendition
-from tests.contract.test_focus_followers import uploaded
+from tests.contract.focused_images import uploaded
 from tests.support.worlds.remakes import TellingRenderer
 from tests.support.worlds.shelf import Shelf
 from tests.support.worlds.world import ALICE, RENDITIONS

@@ -12,7 +12,7 @@ from common.domain.processings.processing import parse
 from common.domain.visibility.hiding import hiding_steps
 from common.errors import InvalidParameter, RemakePending, ResultNotReady
 from gateway.images.put_rendition import put_rendition
-from tests.contract.test_focus_followers import MIDDLE, SQUARE, STRIP, at, focus, uploaded
+from tests.contract.focused_images import MIDDLE, SQUARE, STRIP, at, focus, uploaded
 from tests.support.worlds.shelf import Shelf
 from tests.support.worlds.world import RENDITIONS
 

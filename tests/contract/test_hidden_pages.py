@@ -6,13 +6,13 @@ from datetime import timedelta
 
 import pytest
 
+from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.images.viewed import ViewedImages
 from common.domain.events.event import EventType
 from common.domain.images.rendition import Measured
 from common.domain.visibility.closing import leaves_closed
 from common.domain.visibility.hiding import path_bindings_of
-from tests.contract.test_large_takedowns import BEGINNING
-from tests.contract.test_pages import JSON, Document
+from tests.contract.documents import JSON, Document
 from tests.support.api.gateway import slug
 from tests.support.by_path.pdf_sources import PDF, office
 

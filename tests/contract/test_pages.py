@@ -2,52 +2,19 @@
 
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
-from uuid import UUID
 
 import pytest
 
 from cli.pictures.renditions.add_to_all import add_to_all
 from cli.pictures.renditions.plans import RemakeAll, Remove, Update
-from cli.pictures.renditions.report import Report
 from cli.pictures.renditions.selection import Selection
 from common.domain.images.rendition import Measured
 from common.domain.processings.processing import parse
-from tests.support.api.gateway import ALICE, slug
+from tests.contract.documents import JSON, Document
+from tests.support.api.gateway import slug
 from tests.support.by_path.pdf_sources import PDF, office
 
-JSON = {"Accept": "application/json"}
 TEXT = ["text-1", "text-2", "text-3"]
-
-
-class Document:
-    """A stored PDF of three pages."""
-
-    def __init__(self, world, image_id):
-        self.world = world
-        self.id = UUID(image_id)
-        self.path = f"/api/v1/images/{image_id}"
-
-    async def put(self, name, processing=None, headers=None, **body):
-        body |= {"processing": processing} if processing else {}
-        return await self.world.http.put(f"{self.path}/renditions/{name}", headers=ALICE | (headers or {}), json=body)
-
-    async def delete(self, name):
-        return await self.world.http.delete(f"{self.path}/renditions/{name}", headers=ALICE)
-
-    async def state(self, name):
-        return (await self.world.get(f"{self.path}/renditions/{name}", Prefer="wait=20", **JSON)).json()
-
-    async def stored(self):
-        return await self.world.ports.images.get(self.id)
-
-    async def steps(self):
-        return {name: each.processing for name, each in (await self.stored()).named().items()}
-
-    async def carry_out(self, plan):
-        report = Report(print_finding=lambda _: None, print_progress=lambda _: None)
-        tasks = list(plan(self.world.ports, await self.stored(), report))
-        outcomes = [await task.start() for task in tasks]
-        return tasks, outcomes
 
 
 @asynccontextmanager

@@ -205,6 +205,8 @@ async def _report_public_images(
             continue
         if version["id"] in kept_ids:
             typer.echo(f"kept as you chose: {version['id']}")
+        elif version["private"]:
+            typer.echo(f"kept, and private: {version['id']} (an earlier version)")
         else:
             typer.echo(f"still public: {version['id']} (an earlier version)")
             problems.append(_advice_on_version(version))
