@@ -280,7 +280,7 @@ CREATE TABLE images (
     retention_skipped_version integer,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
-    CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone) NOT VALID,
+    CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone),
     CONSTRAINT images_size CHECK (size_bytes > 0 AND width > 0 AND height > 0)
 ) WITH (autovacuum_analyze_scale_factor=0.001, autovacuum_analyze_threshold=1000, autovacuum_vacuum_scale_factor=0.02);
 

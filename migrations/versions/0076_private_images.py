@@ -25,6 +25,9 @@ def upgrade() -> None:
             op.execute(f"ALTER TABLE images ADD CONSTRAINT {_CONSTRAINT} {check} NOT VALID")
         else:
             op.execute(f"ALTER TABLE images ADD COLUMN private BOOLEAN CONSTRAINT {_CONSTRAINT} {check}")
+    if online.is_postgres():
+        with online.outside_transaction():  # This reads the table, and blocks no write.
+            op.execute(f"ALTER TABLE images VALIDATE CONSTRAINT {_CONSTRAINT}")
 
     where = sa.text("private IS NOT TRUE AND trashed_at IS NULL AND NOT deleted")
     online.create_index("images_not_private", "images", ["id", "owner"], postgresql_where=where, sqlite_where=where)

@@ -159,7 +159,7 @@ async def test_a_usual_change_takes_few_round_trips(database):
     # A change of keys also reads and locks them, looks for other images, and writes the event for CDNs.
     # It updates the record of the key's trashed files too.
     # The trash changes the jobs' urgency, and frees the Idempotency-Key.
-    assert trips == {"tag": 7, "move": 12, "trash": 14, "restore": 13, "remove the key": 12}
+    assert trips == {"tag": 7, "move": 13, "trash": 14, "restore": 13, "remove the key": 13}
 
 
 async def test_a_usual_change_executes_only_statements_that_are_compiled_once(sqlite_url):

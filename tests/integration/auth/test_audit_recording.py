@@ -49,6 +49,8 @@ EXEMPT = {
     "POST /t/{secret}",
     # It keeps the images that came by the ticket.
     "DELETE /api/v1/tickets/{id}",
+    # It adds an image, and replaces none.
+    "POST /api/v1/images-without-original",
     # These prepare an upload, which is recorded if it replaces an image.
     "POST /api/v1/uploads",
     "PUT /t/{secret}/file",
@@ -192,6 +194,12 @@ async def walk_images(site):
     assert site.entries[0].actor_account == "root"
 
 
+async def walk_originals(site):
+    await site.send("POST", IMAGES, CAROL | {"Prefer": "wait=20"}, files={"file": photo_jpeg(24, 10)})
+    image = site.body["id"]
+    assert await site.send("DELETE", f"{IMAGES}/{image}/original") == by("user:carol", image, "original.delete")
+
+
 async def walk_deletions(site):
     image = await site.image(key="leaving/a")
     wanted = {"key_prefix": "leaving/"}
@@ -276,6 +284,7 @@ async def walk_accounts(site):
 async def test_every_changing_route_is_recorded_or_exempt(tmp_path, entries):
     async with site_in(tmp_path, entries) as site:
         await walk_cloudinary(site)
+        await walk_originals(site)
         await site.stop_worker()
         await walk_takedowns(site)
         for walk in (walk_images, walk_deletions, walk_replacements, walk_hidden_files, walk_webhooks, walk_accounts):

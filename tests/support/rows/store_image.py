@@ -32,6 +32,6 @@ async def store_image(
         request_id=image.request_id,
         idempotency_key=idempotency_key,
     )
-    rules = SimpleNamespace(stale_after=stale_after, max_stored_bytes=max_stored_bytes)
+    rules = SimpleNamespace(stale_after=stale_after, max_stored_bytes=max_stored_bytes, private_uploads=False)
     accepted = await store_upload(ports, _NO_LIMITS, rules, request, image)
     return accepted.image
