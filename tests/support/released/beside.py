@@ -27,7 +27,12 @@ def program_of(commit, folder):
     if subprocess.run(["git", "cat-file", "-e", commit], capture_output=True).returncode:
         missing(f"This clone lacks the commit {commit}; run: git fetch --unshallow")
     folder.mkdir()
-    return install(commit, folder), "-c", "from cli.main import main; main()"
+    python = install(commit, folder)
+    scripts = tomllib.loads((folder / "pyproject.toml").read_text())["project"]["scripts"]
+    module, _, function = scripts["image-processor"].partition(":")
+    # Otherwise, a checkout on the caller's PYTHONPATH would run in the commit's place.
+    code = [str(folder), str(folder / "client")]
+    return python, "-c", f"import sys; sys.path[:0] = {code!r}; from {module} import {function}; {function}()"
 
 
 def width_of(stack, path, user=None):
