@@ -132,13 +132,21 @@ async def _find_page(ports: Ports, principal: Principal, image_id: UUID, name: s
 
     Returns None if it takes the whole image to tell.
     """
+    if upload := await find_document(ports, principal, image_id, name):
+        with suppress(Unavailable):  # the cache may have the image
+            return await ports.renditions.rendition(image_id, upload.names[name])
+    return None
+
+
+async def find_document(ports: Ports, principal: Principal, image_id: UUID, name: str) -> Upload | None:
+    """Returns the upload without its renditions, if the name is one of its pages and the caller may see it."""
     _, dash, number = name.rpartition("-")
     if not (dash and number.isdigit()):
         return None
     with suppress(Unavailable):  # the cache may have the image
         upload = await ports.images.upload(image_id)
         if upload and principal.may_see(upload.owner) and is_page(name, upload.names.get(name, "")):
-            return await ports.renditions.rendition(image_id, upload.names[name])
+            return upload
     return None
 
 

@@ -48,6 +48,14 @@ async def test_a_put_makes_every_page_and_a_delete_removes_them(images):
         assert len((await fax.stored()).renditions) == 2
 
 
+async def test_a_page_is_described_without_reading_the_other_pages(images, monkeypatch):
+    async with document(images, upload="text=page:all|flip") as fax:
+        listed = (await fax.world.get(fax.path, **JSON)).json()["renditions"]["text-2"]
+        monkeypatch.delattr("gateway.state.Gateway.whole_image")
+
+        assert await fax.state("text-2") == listed
+
+
 async def test_a_remake_gives_every_page_and_the_content_new_steps(images):
     async with document(images, upload="text=page:all|flip") as fax:
         accepted = (await fax.put("text", "page:all|mirror", remake=True)).json()

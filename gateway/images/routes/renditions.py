@@ -19,7 +19,14 @@ from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
 from gateway.images.check_page_areas import check_sent_areas
 from gateway.images.delete_image import delete_rendition
-from gateway.images.fetch_content import content_of, find_rendition, processing_failed, reread_by_name, reread_rendition
+from gateway.images.fetch_content import (
+    content_of,
+    find_document,
+    find_rendition,
+    processing_failed,
+    reread_by_name,
+    reread_rendition,
+)
 from gateway.images.keep_page import on_own_page
 from gateway.images.put_rendition import put_rendition
 from gateway.images.remake_rendition import remake_rendition
@@ -164,6 +171,8 @@ async def _as_json(
 ) -> Response:
     if not _is_settled(name, rendition):
         headers = {**headers, "Retry-After": "1"}
-    image = await gateway.whole_image(caller, rendition.image_id)
-    resource = RenditionResource.of(image, rendition, name, partial(addresses, gateway))
+    with gateway.limits.paid_by(caller.payer):
+        document = await find_document(gateway.ports, caller, rendition.image_id, name)
+    upload = document or await gateway.whole_image(caller, rendition.image_id)
+    resource = RenditionResource.of(upload, rendition, name, partial(addresses, gateway))
     return json_response(resource, {**NEGOTIATED, **headers}, status)
