@@ -33,6 +33,8 @@ QUERIES = {
     "a photographer": {"q": PHOTOGRAPHERS[0]},
     "a keyword of the oldest 2 %": {"q": OLD_EVENT},
     "a word that no photo has": {"q": "zebra"},
+    "two letters that no photo has": {"q": "EU"},
+    "a phrase of common words that no photo has": {"q": f'"Agency {WORDS[0]}"'},
     "all by date": {"order": "taken"},
     "a month by date": _MONTH | {"order": "taken"},
     "a month, newest upload first": _MONTH,

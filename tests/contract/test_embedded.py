@@ -164,6 +164,7 @@ async def test_every_index_gives_the_same_pages(images, monkeypatch, few):
     monkeypatch.setattr(rare_images, "MAX_RARE_ROWS", few)
     monkeypatch.setattr(taken, "NEXT_IMAGES", few)
     monkeypatch.setattr(search_index, "SAMPLE", few)
+    monkeypatch.setattr(search_index, "LONGER", 2)
     monkeypatch.setattr(search_index, "MAX_CANDIDATES", few)
     chance = random.Random(few)
     library = []

@@ -2,8 +2,12 @@
 
 import json
 import random
+import re
 from itertools import product
 
+import pytest
+
+from common.adapters.sql.images.listing import search_index
 from common.domain.images.label_checks import folded
 from common.domain.images.list_filter import ListFilter
 from common.domain.images.search_text import searched_form
@@ -11,6 +15,7 @@ from tests.contract.labelled_images import listed
 from tests.support.api.gateway import ADMIN, ALICE
 from tests.support.rows.builders import image
 from tests.support.rows.image_stores import HOUR, RESULT
+from tests.support.servers.databases import recorded
 
 IMAGES = "/api/v1/images"
 TAGS = "/api/v1/tags"
@@ -144,6 +149,21 @@ async def test_a_search_finds_exactly_what_matches(images):
         ]
         page = await images.page(ListFilter(owner="alice", words=q.split(), oldest_first=True), before=None, limit=100)
         assert [each.id for each in page] == sorted(expected), q
+
+
+@pytest.mark.parametrize(
+    ("word", "hits"), [("EU", 0), ("😀", 0), ("straße große", 0), ("q", 5), ("weihnachtsmarkt", 5), ("am see", 5)]
+)
+async def test_a_rare_word_is_found_without_checking_every_image(images, monkeypatch, word, hits):
+    monkeypatch.setattr(search_index, "SAMPLE", 6)
+    monkeypatch.setattr(search_index, "LONGER", 2)
+    for alt in ["Große Straße, See am Wald"] * 10 + ["Weihnachtsmarkt am See, Qualm"] * 5:
+        await added(images, metadata={"alt": alt})
+    ran = recorded(images)
+
+    assert len(await images.page(ListFilter(words=[word]), before=None, limit=10)) == hits
+    [exact_check] = [statement for statement, _ in ran if "json_type" in statement]
+    assert re.search(r"images\.id (IN|= ANY)", exact_check)
 
 
 FILTERS = [

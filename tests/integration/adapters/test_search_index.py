@@ -15,7 +15,7 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.connections.sqlite_files import rewrite
-from common.adapters.sql.images.listing import search_index
+from common.adapters.sql.images.listing import search, search_index
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TEXTS
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.images.list_filter import ListFilter
@@ -40,6 +40,7 @@ PIECES = [
     "東京都",
     "l\u2019été",
 ]
+PIECES += ["t d", "red  hat", "a\u00a0b", "😀", "ß"]
 PIECES += ["ƛɤx", "Łódź", "\uff21\uff22\ufb01", "ab\ufdfacd", "ab" + "\u20d0" * 31 + "cd"]
 REFUSE = """CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql \
 AS $$ BEGIN RAISE insufficient_privilege; END $$;
@@ -75,6 +76,7 @@ async def url(kind, tmp_path, settings):
 
 async def test_the_index_finds_what_a_scan_finds(url, kind, monkeypatch):
     monkeypatch.setattr(search_index, "SAMPLE", 4)
+    monkeypatch.setattr(search_index, "LONGER", 2)
     rng = random.Random(1)
 
     def text():
@@ -105,7 +107,10 @@ async def test_the_index_finds_what_a_scan_finds(url, kind, monkeypatch):
             for filters in ({"name": word}, {"words": [word]}):
                 wanted = ListFilter(owner=rng.choice([None, "alice"]), oldest_first=rng.random() < 0.5, **filters)
                 page = {"before": rng.choice([None, rng.choice(ids)]), "limit": 10}
-                with patch.object(search_index.SearchIndex, "narrow", return_value=None):
+                with (
+                    patch.object(search_index.SearchIndex, "narrow", return_value=None),
+                    patch.object(search, "required_parts", return_value=[]),
+                ):
                     scanned = await store.page(wanted, **page)
                 assert await store.page(wanted, **page) == scanned, wanted
                 hits += len(scanned)
@@ -148,6 +153,7 @@ async def test_a_word_with_too_many_candidates_finds_all_its_images(sqlite_url, 
 
 async def test_many_hits_far_down_the_list_need_no_scan(sqlite_url, monkeypatch):
     monkeypatch.setattr(search_index, "SAMPLE", 1)
+    monkeypatch.setattr(search_index, "LONGER", 2)
     monkeypatch.setattr(search_index, "MAX_CANDIDATES", 2)
     async with opened(sqlite_url) as store:
         for filename in ["zebra"] * 5 + ["horse"]:

@@ -5,7 +5,8 @@ does it ("Café" becomes "CAFE"). Every way to normalize in this module must agr
 change of either needs a migration of the table `image_texts`.
 
 A search may check every row, so the cost for each row matters. Normalizing is slow on PostgreSQL. On SQLite it calls
-Python, which takes the interpreter's lock from the event loop. So text in ASCII is only put in capitals.
+Python, which takes the interpreter's lock from the event loop. So text in ASCII is only put in capitals, and words are
+first looked for in the stored forms (search_forms.py).
 """
 
 import re
@@ -30,7 +31,8 @@ from sqlalchemy.dialects.postgresql import ARRAY
 
 from common.adapters.sql.images.listing.paging import written_out
 from common.adapters.sql.images.listing.plain_letters import any_spelling, not_plain
-from common.adapters.sql.images.tables import IMAGES
+from common.adapters.sql.images.listing.search_forms import has_parts, like_pattern, required_parts
+from common.adapters.sql.images.tables import IMAGES, TEXTS
 from common.domain.images.label_checks import compared_name
 from common.domain.images.search_text import ACCENTS, ACUTE, REPLACED, searched_words, stacked_marks
 
@@ -46,9 +48,10 @@ def name_contains(name: str, *, is_postgres: bool) -> ColumnElement[bool]:
 def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]:
     """Returns the condition that each of the words occurs in one of an image's texts.
 
-    Tags and metadata are stored as JSON, which is slow to parse. So a first check searches the columns as they are
-    stored. Only the rows that pass it are parsed and searched exactly.
+    Tags and metadata are stored as JSON, which is slow to parse. So a first check searches the image's `forms`, or if
+    it has none, the columns as they are stored. Only the rows that pass it are parsed and searched exactly.
     """
+    parts = required_parts(words)
     words = [" ".join(searched_words(word)) for word in words]
     contains = _contains_on_postgres if is_postgres else _contains_on_sqlite
 
@@ -58,16 +61,13 @@ def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]
         metadata = case((~_is_ascii(metadata, is_postgres=False), _alt(is_postgres=False)), else_=metadata)
     stored = _joined(_C.filename, _ANY_KEY, _C.tags, metadata, _C.embedded)
     may_match = contains(stored, [_longest_unescaped_part(word) for word in words])
+    if parts:
+        in_forms = select(has_parts(parts)).where(TEXTS.c.image_id == _C.id).correlate(IMAGES).scalar_subquery()
+        may_match = func.coalesce(in_forms, may_match)
 
     parsed = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres), _C.embedded)
     # Unlike AND, CASE fixes the order of the checks.
     return case((may_match, contains(parsed, words)), else_=false())
-
-
-def like_pattern(part: str) -> str:
-    """Returns the LIKE pattern for a text that contains `part`. Its escape character is the backslash."""
-    escaped = re.sub(r"[%_\\]", r"\\\g<0>", part)
-    return f"%{escaped}%"
 
 
 def _longest_unescaped_part(word: str) -> str:

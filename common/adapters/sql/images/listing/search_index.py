@@ -6,17 +6,19 @@ contain the searched text. The exact conditions in search.py then decide which c
 The index returns all candidates, unsorted. A *scan* reads images in the page's order and stops at a full page, so it is
 faster for a common word. To choose between them, `narrow` first samples the images that a scan would begin with:
 
-1. If the sample has several candidates, the word is common: scan.
-2. If the list ends within the sample, the sample's candidates are all there are.
-3. If the index has few candidates, use those.
-4. If it has many, but the sample had none, they lie together further on, like the photos of an old event. Use the
-   index as a subquery, unless they are very many.
-5. Otherwise scan.
+1. If the sample's candidates fill the page, scan.
+2. If the list ends within the sample, its candidates are all there are.
+3. If the word may be common, or the index can't find it, try both again with a longer sample.
+4. If the index has few candidates, use those.
+5. If it has many, and even the longer sample doesn't fill the page, they lie together further on, like the photos of an
+   old event. Use the index as a subquery.
+
+For a word without a trigram, such as "EU", steps 4 and 5 read all `forms`. That still costs far less than a scan.
 """
 
 import re
-import unicodedata
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -25,7 +27,6 @@ from sqlalchemy import (
     Select,
     TextClause,
     Uuid,
-    and_,
     any_,
     column,
     func,
@@ -40,21 +41,18 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.listing.paging import Paging, written_out
 from common.adapters.sql.images.listing.rare_images import is_among
-from common.adapters.sql.images.listing.search import like_pattern
+from common.adapters.sql.images.listing.search_forms import has_parts, required_parts
 from common.adapters.sql.images.tables import IMAGES, TEXTS
-from common.domain.images.label_checks import compared_name
+from common.adapters.sql.index_order import unindexed
 from common.domain.images.list_filter import ListFilter
-from common.domain.images.search_text import searched_words
 
-# How many images are sampled.
+# How many images are sampled at first, and how many times as many the longer sample has.
 SAMPLE = 1000
-# With this many candidates in the sample, a scan fills the page sooner than the index lists all candidates.
+LONGER = 20
+# With this many candidates in the first sample, the longer one is likely to fill the page.
 COMMON_HITS = 4
 # Up to this many ids are fetched from the index. More stay in the database, as a subquery.
 MAX_CANDIDATES = 5000
-# With more candidates than this, a scan is likely to meet them sooner than the subquery lists them.
-MAX_DISTANT_CANDIDATES = 200_000
-_MAX_PARTS = 8
 
 _TEXT = TEXTS.c
 _SQLITE_INDEX = table("image_trigrams", column("rowid"), column("image_trigrams")).c
@@ -72,21 +70,21 @@ def select_index(*, is_postgres: bool) -> TextClause:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Sample:
-    """What the first SAMPLE images of a scan show.
+    """What the first images of a scan show.
 
     Attributes:
-        ids: The first candidates among them. The last image of a full sample always counts as a candidate.
-        is_whole_list: The list ends before the sample is full.
-        has_early_candidate: There is a candidate before that last image.
+        ids: The first candidates among them, at most a page.
+        fills_page: There are enough candidates for a page.
+        is_whole_list: The list ends within the sample, and has no other candidates.
     """
 
     ids: list[UUID]
+    fills_page: bool
     is_whole_list: bool
-    has_early_candidate: bool
 
     @property
-    def is_word_common(self) -> bool:
-        return len(self.ids) >= COMMON_HITS
+    def is_decisive(self) -> bool:
+        return self.fills_page or self.is_whole_list
 
 
 class SearchIndex:
@@ -101,35 +99,42 @@ class SearchIndex:
 
         `in_order` selects the images that a scan reads.
         """
-        parts = _required_parts(wanted)
-        if not await self._can_look_up(connection, parts):
+        parts = required_parts(wanted.words, wanted.name)
+        pattern = await self._stored_trigrams(connection) if parts else None
+        if pattern is None:
             return None
+        has_trigram = any(re.search(pattern, part) for part in parts)
+        take_sample = partial(_take_sample, connection, in_order, parts, paging)
 
-        sample = await _take_sample(connection, in_order, parts, paging)
-        if sample.is_word_common:
-            return None
-        if sample.is_whole_list:
-            return self._has_id(sample.ids)
+        sample = await take_sample(SAMPLE)
+        is_longer = not sample.is_decisive and (len(sample.ids) >= COMMON_HITS or not has_trigram)
+        if is_longer:
+            sample = await take_sample(SAMPLE * LONGER)
+        if sample.is_decisive:
+            return None if sample.fills_page else self._has_id(sample.ids)
 
-        candidates = self._select_candidates(parts, paging.owner)
+        candidates = self._select_candidates(parts, paging.owner, has_trigram=has_trigram)
         ids = list(await connection.scalars(candidates.limit(written_out(MAX_CANDIDATES + 1))))
         if len(ids) <= MAX_CANDIDATES:
             return self._has_id(ids)
-        if sample.has_early_candidate or await _has_more_than(connection, candidates, MAX_DISTANT_CANDIDATES):
+        if not is_longer and (await take_sample(SAMPLE * LONGER)).fills_page:
             return None
         return is_among(candidates, is_postgres=self._is_postgres)
 
-    async def _can_look_up(self, connection: AsyncConnection, parts: list[str]) -> bool:
-        """Whether the index exists, and one of the parts has a trigram that it stores."""
+    async def _stored_trigrams(self, connection: AsyncConnection) -> str | None:
+        """Returns the result of `select_index`."""
         if self._trigram_pattern is None:  # the index may be built while the service runs
             self._trigram_pattern = await connection.scalar(select_index(is_postgres=self._is_postgres))
-        pattern = self._trigram_pattern
-        return pattern is not None and any(re.search(pattern, part) for part in parts)
+        return self._trigram_pattern
 
-    def _select_candidates(self, parts: list[str], owner: str | None) -> Select[Any]:
-        ids = select(_TEXT.image_id).where(_is_candidate(parts))
+    def _select_candidates(self, parts: list[str], owner: str | None, *, has_trigram: bool) -> Select[Any]:
+        ids = select(_TEXT.image_id)
         if owner is not None:
             ids = ids.where(_TEXT.owner == owner)
+        if not has_trigram:
+            # Otherwise a plan that PostgreSQL keeps for longer words would read all of the index, too.
+            return ids.where(unindexed(_is_candidate(parts)))
+        ids = ids.where(_is_candidate(parts))
         if self._is_postgres:
             return ids  # LIKE uses the index by itself
         trigrams = " ".join(f'"{part[start : start + 3]}"' for part in parts for start in range(len(part) - 2))
@@ -141,44 +146,24 @@ class SearchIndex:
         return IMAGES.c.id == any_(literal(ids, ARRAY(Uuid))) if self._is_postgres else IMAGES.c.id.in_(ids)
 
 
-async def _take_sample(connection: AsyncConnection, in_order: Select[Any], parts: list[str], paging: Paging) -> _Sample:
-    ids = in_order.with_only_columns(IMAGES.c.id).limit(written_out(SAMPLE)).subquery()
+async def _take_sample(
+    connection: AsyncConnection, in_order: Select[Any], parts: list[str], paging: Paging, size: int
+) -> _Sample:
+    listed = in_order.where(IMAGES.c.trashed_at.is_(None))
+    ids = listed.with_only_columns(IMAGES.c.id).limit(written_out(size)).subquery()
     numbered = select(ids.c.id, func.row_number().over().label("place")).subquery()
-    is_last = numbered.c.place == written_out(SAMPLE)
+    # The last image is returned in any case. It only shows that the list may go on.
+    is_last = numbered.c.place == written_out(size)
     is_candidate = select(_is_candidate(parts)).where(_TEXT.image_id == numbered.c.id).scalar_subquery()
-    sampling = select(numbered).where(is_last | is_candidate).limit(written_out(COMMON_HITS))
+    sampling = select(numbered).where(is_last | is_candidate).limit(written_out(paging.limit))
     rows = (await connection.execute(sampling, paging.parameters)).all()
-    return _Sample(
-        ids=[row.id for row in rows],
-        is_whole_list=all(row.place < SAMPLE for row in rows),
-        has_early_candidate=any(row.place < SAMPLE for row in rows),
-    )
 
-
-async def _has_more_than(connection: AsyncConnection, ids: Select[Any], count: int) -> bool:
-    return await connection.scalar(ids.offset(written_out(count)).limit(written_out(1))) is not None
+    candidate_ids = [row.id for row in rows if row.place < size]
+    fills_page = len(candidate_ids) == paging.limit
+    is_whole_list = not fills_page and len(candidate_ids) == len(rows)
+    return _Sample(ids=candidate_ids, fills_page=fills_page, is_whole_list=is_whole_list)
 
 
 def _is_candidate(parts: list[str]) -> ColumnElement[bool]:
     """An image whose `forms` haven't been computed yet is a candidate in every search."""
-    has_parts = and_(*(_TEXT.forms.like(like_pattern(part), escape="\\") for part in parts))
-    return _TEXT.forms.is_(None) | has_parts
-
-
-def _required_parts(wanted: ListFilter) -> list[str]:
-    """Returns the longest pieces of text that the `forms` of every matching image must contain."""
-    forms = [compared_name(wanted.name or "")]
-    for word in wanted.words:
-        forms += searched_words(word)
-    reliable = "".join(character if _is_stored_as_is(character) else " " for character in " ".join(forms))
-    longest_first = sorted(reliable.split(), key=len, reverse=True)
-    return longest_first[:_MAX_PARTS]
-
-
-def _is_stored_as_is(character: str) -> bool:
-    """Whether `forms` is sure to spell this character as Python does.
-
-    JSON escapes quotes, backslashes and control characters. And the database may follow another Unicode version, in
-    which a small letter or a newer character has a capital.
-    """
-    return character not in '"\\' and unicodedata.ucd_3_2_0.category(character) not in ("Ll", "Cc", "Cn", "Cs")
+    return _TEXT.forms.is_(None) | has_parts(parts)
