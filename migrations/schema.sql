@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0079, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0080, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -290,6 +290,8 @@ CREATE INDEX images_former_key ON images USING btree (former_key, owner, id) WHE
 
 CREATE INDEX images_held ON images USING btree (id) WHERE hold;
 
+CREATE INDEX images_in_trash ON images USING btree (id) WHERE trashed_at IS NOT NULL AND NOT deleted;
+
 CREATE UNIQUE INDEX images_key ON images USING btree (key, owner) WHERE key IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_not_private ON images USING btree (id, owner) WHERE private IS NOT TRUE AND trashed_at IS NULL AND NOT deleted;
@@ -299,6 +301,8 @@ CREATE INDEX images_other_key ON images USING btree (owner, COALESCE(trashed_key
 CREATE INDEX images_owner ON images USING btree (owner, id);
 
 CREATE INDEX images_owner_held ON images USING btree (owner, id) WHERE hold;
+
+CREATE INDEX images_owner_in_trash ON images USING btree (owner, id) WHERE trashed_at IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_owner_taken ON images USING btree (owner, taken_at, id) WHERE taken_at IS NOT NULL AND NOT deleted;
 
@@ -555,6 +559,8 @@ CREATE TABLE total_changes (
     images bigint NOT NULL,
     jobs bigint NOT NULL,
     size_bytes bigint NOT NULL,
+    trashed bigint DEFAULT '0'::bigint NOT NULL,
+    earlier bigint DEFAULT '0'::bigint NOT NULL,
     CONSTRAINT total_changes_pkey PRIMARY KEY (owner, tag, id)
 ) WITH (vacuum_truncate=false);
 
@@ -564,6 +570,8 @@ CREATE TABLE totals (
     images bigint NOT NULL,
     jobs bigint NOT NULL,
     size_bytes bigint NOT NULL,
+    trashed bigint DEFAULT '0'::bigint NOT NULL,
+    earlier bigint DEFAULT '0'::bigint NOT NULL,
     CONSTRAINT totals_pkey PRIMARY KEY (owner, tag)
 );
 
@@ -712,10 +720,10 @@ BEGIN
     FOR total IN
         -- The condition reads the index, which skips the pages that a large transaction has left empty.
         WITH moved AS (DELETE FROM total_changes WHERE owner >= '' RETURNING *)
-        INSERT INTO totals (owner, tag, images, jobs, size_bytes) SELECT owner, tag, sum(images), sum(jobs), sum(size_bytes) FROM moved GROUP BY owner, tag
-        ON CONFLICT (owner, tag) DO UPDATE SET images = totals.images + excluded.images, jobs = totals.jobs + excluded.jobs, size_bytes = totals.size_bytes + excluded.size_bytes RETURNING *
+        INSERT INTO totals (owner, tag, images, jobs, size_bytes, trashed, earlier) SELECT owner, tag, sum(images), sum(jobs), sum(size_bytes), sum(trashed), sum(earlier) FROM moved GROUP BY owner, tag
+        ON CONFLICT (owner, tag) DO UPDATE SET images = totals.images + excluded.images, jobs = totals.jobs + excluded.jobs, size_bytes = totals.size_bytes + excluded.size_bytes, trashed = totals.trashed + excluded.trashed, earlier = totals.earlier + excluded.earlier RETURNING *
     LOOP
-        IF total.images = 0 AND total.jobs = 0 AND total.size_bytes = 0 THEN
+        IF total.images = 0 AND total.jobs = 0 AND total.size_bytes = 0 AND total.trashed = 0 AND total.earlier = 0 THEN
             DELETE FROM totals WHERE owner = total.owner AND tag = total.tag;
         END IF;
     END LOOP;
@@ -867,6 +875,39 @@ CREATE OR REPLACE FUNCTION public.images_texts_removed()
  SET enable_seqscan TO 'off'
 AS $function$ BEGIN DELETE FROM image_texts WHERE image_id = OLD.id; RETURN NULL; END $function$;
 
+CREATE OR REPLACE FUNCTION public.images_unlisted_added()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$ BEGIN INSERT INTO total_changes (owner, tag, images, jobs, size_bytes, trashed, earlier)
+    SELECT owner, tag, 0, 0, 0, sum(trashed), sum(earlier) FROM (
+    SELECT NEW.owner AS owner, value AS tag, 1 * CAST(NEW.trashed_at IS NOT NULL AS integer) AS trashed,
+        1 * CAST(NEW.trashed_at IS NULL AS integer) AS earlier
+    FROM json_array_elements_text(CAST(NEW.tags AS json)) WHERE NOT NEW.deleted AND (NEW.trashed_at IS NOT NULL OR NEW.former_key IS NOT NULL AND NEW.key IS NULL AND NEW.trashed_key IS NULL)
+    ) AS shares WHERE true GROUP BY owner, tag HAVING sum(trashed) <> 0 OR sum(earlier) <> 0; RETURN NULL; END $function$;
+
+CREATE OR REPLACE FUNCTION public.images_unlisted_changed()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$ BEGIN INSERT INTO total_changes (owner, tag, images, jobs, size_bytes, trashed, earlier)
+    SELECT owner, tag, 0, 0, 0, sum(trashed), sum(earlier) FROM (
+    SELECT NEW.owner AS owner, value AS tag, 1 * CAST(NEW.trashed_at IS NOT NULL AS integer) AS trashed,
+        1 * CAST(NEW.trashed_at IS NULL AS integer) AS earlier
+    FROM json_array_elements_text(CAST(NEW.tags AS json)) WHERE NOT NEW.deleted AND (NEW.trashed_at IS NOT NULL OR NEW.former_key IS NOT NULL AND NEW.key IS NULL AND NEW.trashed_key IS NULL) UNION ALL
+    SELECT OLD.owner AS owner, value AS tag, -1 * CAST(OLD.trashed_at IS NOT NULL AS integer) AS trashed,
+        -1 * CAST(OLD.trashed_at IS NULL AS integer) AS earlier
+    FROM json_array_elements_text(CAST(OLD.tags AS json)) WHERE NOT OLD.deleted AND (OLD.trashed_at IS NOT NULL OR OLD.former_key IS NOT NULL AND OLD.key IS NULL AND OLD.trashed_key IS NULL)
+    ) AS shares WHERE true GROUP BY owner, tag HAVING sum(trashed) <> 0 OR sum(earlier) <> 0; RETURN NULL; END $function$;
+
+CREATE OR REPLACE FUNCTION public.images_unlisted_removed()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$ BEGIN INSERT INTO total_changes (owner, tag, images, jobs, size_bytes, trashed, earlier)
+    SELECT owner, tag, 0, 0, 0, sum(trashed), sum(earlier) FROM (
+    SELECT OLD.owner AS owner, value AS tag, -1 * CAST(OLD.trashed_at IS NOT NULL AS integer) AS trashed,
+        -1 * CAST(OLD.trashed_at IS NULL AS integer) AS earlier
+    FROM json_array_elements_text(CAST(OLD.tags AS json)) WHERE NOT OLD.deleted AND (OLD.trashed_at IS NOT NULL OR OLD.former_key IS NOT NULL AND OLD.key IS NULL AND OLD.trashed_key IS NULL)
+    ) AS shares WHERE true GROUP BY owner, tag HAVING sum(trashed) <> 0 OR sum(earlier) <> 0; RETURN NULL; END $function$;
+
 CREATE OR REPLACE FUNCTION public.keep_held_account()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -1017,6 +1058,12 @@ CREATE TRIGGER images_texts_added AFTER INSERT ON images FOR EACH ROW WHEN (NOT 
 CREATE TRIGGER images_texts_changed AFTER UPDATE OF owner, filename, key, trashed_key, tags, metadata_json, deleted, embedded ON images FOR EACH ROW WHEN (old.owner IS DISTINCT FROM new.owner OR old.filename IS DISTINCT FROM new.filename OR old.key IS DISTINCT FROM new.key OR old.trashed_key IS DISTINCT FROM new.trashed_key OR old.tags IS DISTINCT FROM new.tags OR old.metadata_json IS DISTINCT FROM new.metadata_json OR old.deleted IS DISTINCT FROM new.deleted OR COALESCE(old.embedded, ''::text) <> COALESCE(new.embedded, ''::text)) EXECUTE FUNCTION images_texts_changed();
 
 CREATE TRIGGER images_texts_removed AFTER DELETE ON images FOR EACH ROW WHEN (NOT old.deleted) EXECUTE FUNCTION images_texts_removed();
+
+CREATE TRIGGER images_unlisted_added AFTER INSERT ON images FOR EACH ROW WHEN (new.trashed_at IS NOT NULL OR new.former_key IS NOT NULL) EXECUTE FUNCTION images_unlisted_added();
+
+CREATE TRIGGER images_unlisted_changed AFTER UPDATE OF tags, deleted, trashed_at, trashed_key, former_key, key ON images FOR EACH ROW WHEN (new.trashed_at IS NOT NULL OR new.former_key IS NOT NULL OR old.trashed_at IS NOT NULL OR old.former_key IS NOT NULL) EXECUTE FUNCTION images_unlisted_changed();
+
+CREATE TRIGGER images_unlisted_removed AFTER DELETE ON images FOR EACH ROW WHEN (old.trashed_at IS NOT NULL OR old.former_key IS NOT NULL) EXECUTE FUNCTION images_unlisted_removed();
 
 CREATE TRIGGER renditions_counted AFTER INSERT OR DELETE OR UPDATE OF is_check, by_source, outcome, reserved_bytes, result_size_bytes ON renditions FOR EACH ROW EXECUTE FUNCTION count_rendition();
 

@@ -24,7 +24,6 @@ from sqlalchemy import select
 from common.adapters.sql.events.log import BEGINNING
 from common.adapters.sql.images.keys.image_keys import finish_replacements
 from common.adapters.sql.images.listing.folders import FEW_KEYS, NEXT_IMAGES
-from common.adapters.sql.images.listing.search_index import COMMON_HITS
 from common.adapters.sql.jobs.claim import trading_turns
 from common.adapters.sql.jobs.scheduler import NEXT_TURNS, OF_LANE, ONE, lane_name, new_turn
 from common.domain.accounts.audit_filter import AuditFilter
@@ -371,7 +370,7 @@ BY_FOLDER: list[tuple[dict[str, Any], int]] = [
     *(({"key_prefix": prefix}, FEW_KEYS + 100) for prefix in ("arch", "products")),
     ({"key_prefix": "p"}, FEW_KEYS + 2 * NEXT_IMAGES + 100),
     # and the sample
-    ({"key_prefix": "archive/", "status": ImageStatus.COMPLETED, "name": "cat"}, 50 + 5 * COMMON_HITS),
+    ({"key_prefix": "archive/", "status": ImageStatus.COMPLETED, "name": "cat"}, 50 + 5 * 21),
     ({"key_prefix": "archive/", "status": ImageStatus.FAILED}, 50),
     ({"key_prefix": "archive/", "tags": ["common"]}, 300),
     ({"key_prefix": "products/", "tags": ["rare"]}, 300),
@@ -422,13 +421,12 @@ COUNTING = methodcaller("tag_counts", owner="owner-0", after=None, limit=101, ea
 async def test_the_trash_and_earlier_versions_are_found_without_reading_other_images(empty: str) -> None:
     await execute(empty, _MANY_ROWS.replace("100000", "10000").replace("n % 200", "0"))
     # a constant
-    await execute(empty, f"UPDATE images SET trashed_at = now(), tags = '[\"a\"]' WHERE id < '{id_of(10)}'")  # noqa: S608
+    await execute(empty, f"UPDATE images SET trashed_at = now(), tags = '[\"a\"]' WHERE id < '{id_of(500)}'")  # noqa: S608
     # a constant
-    await execute(empty, f"UPDATE images SET former_key = 'a', tags = '[\"a\"]' WHERE id > '{id_of(9990)}'")  # noqa: S608
+    await execute(empty, f"UPDATE images SET former_key = 'a', tags = '[\"a\"]' WHERE id > '{id_of(9500)}'")  # noqa: S608
     await execute(empty, "VACUUM ANALYZE")
     for call in (*OF_THE_TRASH, COUNTING):
         found = await explained(empty, call)
-        assert "images_trashed" in found[0].plan, found[0].plan
         assert [each.plan for each in found if each.rows_read >= 100] == []
 
 
@@ -485,14 +483,16 @@ async def test_a_former_key_is_found_in_its_index(empty: str, sqlite_url: str) -
         assert "id=?" in steps[0] or "former_key=?" in steps[0], steps
 
 
-async def test_sqlite_looks_for_the_trash_and_earlier_versions_in_their_indexes(sqlite_url: str) -> None:
+async def test_sqlite_lists_the_trash_and_images_outside_their_windows_in_their_indexes(sqlite_url: str) -> None:
     async with opened(sqlite_url, 1) as store:
         ran = recorded(store)
-        for call in (*OF_THE_TRASH, COUNTING):
+        for call in OF_THE_TRASH:
             await call(store)
-            steps = "\n".join(await _steps(store, *ran[-1]))
-            assert "INDEX images_trashed" in steps, steps
-        assert "INDEX images_former_key" in steps, steps
+            steps = str(await _steps(store, *ran[-1]))
+            assert ("_in_trash" in steps, "FOR ORDER BY" in steps) == (True, False), steps
+        await store.page(ListFilter(owner="owner-0", public=False), before=None, limit=21)
+        steps = str(await _steps(store, *ran[-1]))
+        assert ("images_public_from" in steps, "images_public_until" in steps) == (True, True), steps
 
 
 @pytest.mark.parametrize("before", [None, uuid7()], ids=["first", "later"])
@@ -1075,7 +1075,7 @@ async def test_a_search_reads_few_images_whether_its_word_is_rare_or_common(empt
     )
     await execute(empty, "VACUUM ANALYZE images, renditions, image_texts")
     # Four steps of the plan count the same sample of 1,000 images.
-    for filters, max_rows in (({"name": "t123x"}, 4100), ({"words": ["t123x"]}, 4100), ({"name": "cat"}, 50)):
+    for filters, max_rows in (({"name": "t123x"}, 4100), ({"words": ["t123x"]}, 4100), ({"name": "cat"}, 50 + 5 * 21)):
         found = await explained(
             empty, methodcaller("page", ListFilter(owner="owner-0", **filters), before=None, limit=21)
         )

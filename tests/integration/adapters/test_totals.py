@@ -39,6 +39,7 @@ def random_upload(random):
         "by_source": random.random() < 0.4,
         "deleted": random.random() < 0.2,
         "trashed_at": random.choice([None, None, NOW]),
+        "former_key": random.choice([None, "a"]),
         "tags": json.dumps(tags),
     }
 
@@ -110,16 +111,20 @@ def usage_of(images, renditions):
     return Usage.of(images=len(images), renditions=jobs, picture_bytes=size)
 
 
+async def assert_tags(store, owner, rows, *, earlier):
+    tags = sorted(Counter(tag for row in rows for tag in json.loads(row.tags or "[]")).items())
+    for start in range(0, len(tags) + 1, 3):
+        after = tags[start - 1][0] if start else None
+        assert await store.tag_counts(owner=owner, after=after, limit=3, earlier=earlier) == tags[start : start + 3]
+
+
 async def assert_exact(store):
     everybodys = (await store.execute(select(IMAGES).where(~IMAGES.c.deleted))).all()
     for owner in (*OWNERS, None):
         rows = [row for row in everybodys if owner in (None, row.owner)]
-        tags = sorted(
-            Counter(tag for row in rows if not row.trashed_at for tag in json.loads(row.tags or "[]")).items()
-        )
-        for start in range(0, len(tags) + 1, 3):
-            after = tags[start - 1][0] if start else None
-            assert await store.tag_counts(owner=owner, after=after, limit=3) == tags[start : start + 3]
+        listed = [row for row in rows if not row.trashed_at]
+        await assert_tags(store, owner, listed, earlier=True)
+        await assert_tags(store, owner, [row for row in listed if not row.former_key], earlier=False)
         if owner:
             renditions = (await store.execute(select(RENDITIONS).where(RENDITIONS.c.owner == owner))).all()
             assert await store.usage(owner) == usage_of(rows, renditions)

@@ -14,7 +14,8 @@ from common.adapters.sql.columns import EXACT_DECIMAL, UtcDateTime
 from common.domain.images.rendition import AskedBy
 from common.domain.images.stored_privacy import NEVER
 
-# The condition of the index `images_trashed`. SQLite uses that index only for queries with the same condition.
+# The condition of the indexes `images_trashed`, `images_in_trash` and `images_owner_in_trash`. SQLite uses such an
+# index only for queries with the same condition.
 IN_TRASH = text("trashed_at IS NOT NULL AND NOT deleted")
 # Likewise for `images_to_purge`.
 TO_PURGE = text("trashed_at IS NOT NULL AND NOT deleted AND NOT hold")
@@ -299,6 +300,8 @@ class _Total(SQLModel):
 
     The empty tag has the owner's usage. A true total is the sum over both tables below, read in one statement. Triggers
     write these rows: see migrations/versions/0043_totals.py, and triggers.sql in migrations/split_of_images/.
+
+    Of a tag's `images`, `trashed` are in the trash, and `earlier` are earlier versions outside it: see revision 0080.
     """
 
     owner: str = Field(sa_type=Text, primary_key=True)
@@ -306,6 +309,8 @@ class _Total(SQLModel):
     images: int = Field(sa_type=BigInteger)
     jobs: int = Field(sa_type=BigInteger)
     size_bytes: int = Field(sa_type=BigInteger)
+    trashed: int = Field(sa_type=BigInteger)
+    earlier: int = Field(sa_type=BigInteger)
 
 
 class TotalRow(_Total, table=True):

@@ -146,7 +146,7 @@ class Catalog(SlottedStore):
 
         The trash doesn't count. `earlier`: as in `ListFilter`.
         """
-        statement = counted_tags(owner, after, limit, earlier=earlier, is_postgres=self._db.is_postgres)
+        statement = counted_tags(owner, after, limit, earlier=earlier)
         return [(row.tag, row.images) for row in await self._db.scan(statement)]
 
     @searches
@@ -376,9 +376,9 @@ class Catalog(SlottedStore):
         return rows
 
     async def _find_in_trash(self, connection: AsyncConnection, search: _Search) -> Sequence[Row]:
-        """Reads a page through the index of the trash, which is small enough to check every filter on its rows."""
+        """Reads a page through an index of the trash, and checks every filter on its rows."""
         conditions = [*search.conditions, *_prefix_conditions(search.wanted), *map(_has_one_of, search.tag_variants)]
-        query = trash_page(search.paging, is_postgres=self._db.is_postgres).where(*conditions)
+        query = trash_page(search.paging).where(*conditions)
         result = await connection.execute(query, search.paging.parameters)
         return list(result.mappings())
 

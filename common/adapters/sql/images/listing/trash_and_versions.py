@@ -6,7 +6,7 @@ Each kind has a partial index.
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import JSON, BigInteger, ColumnElement, Select, Table, cast, func, select, text, true, union_all
+from sqlalchemy import BigInteger, ColumnElement, Select, Table, cast, func, select, text, true, union_all
 
 from common.adapters.sql.images.listing.paging import Paging, written_out
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH, TOTAL_CHANGES, TOTALS
@@ -34,26 +34,25 @@ def trashed_with(image_id: UUID) -> Select[Any]:
     return select(IMAGES).where(WENT_ALONG, _C.trashed_with == image_id).order_by(unindexed_value(_C.id))
 
 
-def trash_page(paging: Paging, *, is_postgres: bool) -> Select[Any]:
-    """Takes the parameters of `paging`."""
-    rows = select(IMAGES).where(IN_TRASH, is_of(paging.owner, is_postgres=is_postgres))
-    return paging.order.applied(rows, unindexed_value(_C.id)).limit(written_out(paging.limit))
+def trash_page(paging: Paging) -> Select[Any]:
+    """Reads `images_in_trash` or `images_owner_in_trash` in its order. Takes the parameters of `paging`."""
+    rows = select(IMAGES).where(IN_TRASH)
+    if paging.owner is not None:
+        rows = rows.where(_C.owner == paging.owner)
+    return paging.order.applied(rows, _C.id).limit(written_out(paging.limit))
 
 
-def counted_tags(
-    owner: str | None, after: str | None, limit: int, *, earlier: bool, is_postgres: bool
-) -> Select[Any, int]:
-    """See `Catalog.tag_counts`.
-
-    Corrects the totals by their latest changes and the images outside the listing, and reads no other image.
-    """
+def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: bool) -> Select[Any, int]:
+    """See `Catalog.tag_counts`. Corrects the totals by their latest changes, and reads no image."""
 
     def counts(table: Table) -> Select[Any]:
-        rows = select(table.c.tag, func.sum(table.c.images).label("images")).where(table.c.tag > (after or ""))
+        listed = table.c.images - table.c.trashed
+        if not earlier:
+            listed -= table.c.earlier
+        rows = select(table.c.tag, func.sum(listed).label("images")).where(table.c.tag > (after or ""), listed != 0)
         return rows.where(true() if owner is None else table.c.owner == owner).group_by(table.c.tag)
 
-    outside = _tags_outside_listing(owner, earlier=earlier, is_postgres=is_postgres).subquery()
-    corrections = union_all(counts(TOTAL_CHANGES), select(outside.c.tag, -outside.c.images)).cte("corrections")
+    corrections = counts(TOTAL_CHANGES).cte("corrections")
     # Each corrected tag may drop out.
     enough = select(func.count() + limit).select_from(corrections).scalar_subquery()
     parts = union_all(
@@ -66,22 +65,6 @@ def counted_tags(
         .having(shown > 0)
         .order_by(parts.c.tag)
         .limit(limit)
-    )
-
-
-def _tags_outside_listing(owner: str | None, *, earlier: bool, is_postgres: bool) -> Select[Any, int]:
-    labelled = select(_C.tags).where(is_of(owner, is_postgres=is_postgres))
-    kinds = [labelled.where(IN_TRASH)]
-    if not earlier:
-        kinds.append(labelled.where(HAS_FORMER_KEY, IS_EARLIER, _C.trashed_at.is_(None)))
-    rows = union_all(*kinds).subquery()
-    each = (
-        func.json_array_elements_text(cast(rows.c.tags, JSON)) if is_postgres else func.json_each(rows.c.tags)
-    ).table_valued("value")
-    return (
-        select(each.c.value.label("tag"), func.count().label("images"))
-        .join_from(rows, each, true())
-        .group_by(each.c.value)
     )
 
 
