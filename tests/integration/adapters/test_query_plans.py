@@ -336,7 +336,7 @@ async def test_the_trash_and_earlier_versions_are_found_by_their_indexes(large: 
     await execute(large, f"UPDATE images SET key = 'before' WHERE id = '{id_of(900)}'")  # noqa: S608
     moving = await explained(large, move)
 
-    assert "images_trashed" in old.plan
+    assert re.search("using images_(trashed|to_purge) ", old.plan), old.plan
     assert any("images_former_key" in each.plan for each in moving)
     assert any("images_trashed_with" in each.plan for each in moving)
     assert [each.plan for each in (old, linked, *moving) if each.rows_read > 5] == []

@@ -22,6 +22,7 @@ from common.adapters.sql.images.joins import of_image, select_jobs
 from common.adapters.sql.images.listing.trash_and_versions import unindexed_value
 from common.adapters.sql.images.rows import mark_rows_deleted
 from common.adapters.sql.images.tables import DELETIONS, IMAGES, IS_HELD, KEY_LIFE, KEYS, RENDITIONS, TO_PURGE
+from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.dispatch import earliest_due
 from common.adapters.sql.jobs.scheduler import lowest_turn
 from common.adapters.sql.jobs.tables import CHORES, RETENTION_CLOCK
@@ -117,7 +118,8 @@ class Upkeep(SlottedStore):
 
         It leaves out those that are held.
         """
-        oldest = select(_C.id).where(TO_PURGE, _C.trashed_at < before).order_by(_C.trashed_at).limit(limit)
+        due = select(_C.id).select_from(InIndexOrder(IMAGES)).where(TO_PURGE, _C.trashed_at < before)
+        oldest = due.order_by(_C.trashed_at).limit(limit)
         return (await self._db.execute(oldest)).scalars().all()
 
     @searches
