@@ -152,7 +152,7 @@ async def test_a_search_finds_exactly_what_matches(images):
 
 
 @pytest.mark.parametrize(
-    ("word", "hits"), [("EU", 0), ("😀", 0), ("straße große", 0), ("q", 5), ("weihnachtsmarkt", 5), ("am see", 5)]
+    ("word", "hits"), [("EU", 0), ("😀", 0), ("see am see", 0), ("q", 5), ("weihnachtsmarkt", 5), ("am see", 5)]
 )
 async def test_a_rare_word_is_found_without_checking_every_image(images, monkeypatch, word, hits):
     monkeypatch.setattr(search_index, "SAMPLE", 6)
