@@ -32,6 +32,7 @@ from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below
 from worker.imaging.encoding.fewer_frames import thin_out
+from worker.imaging.found_faces import with_faces_found
 from worker.imaging.gamut import resolve_gamut, with_colours_in_p3
 from worker.imaging.lighter import Still, lightest, needs_png
 from worker.imaging.metadata.credit import Credit
@@ -45,6 +46,7 @@ from worker.imaging.svg.cleaning import cleaned
 from worker.imaging.text.drawing import with_texts_kept
 from worker.imaging.watermark_files import with_marks
 from worker.pool.files import Files
+from worker.pool.known_heads import KnownHeads
 
 _FOR_PLACEHOLDER = processing.parse("resize:100x100")
 
@@ -102,6 +104,9 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
     with damage_is_refused():
         requested = resolve_gamut(requested, source.data, limits)
         requested = resolve_dpi(requested, source.data, limits)
+        if is_quick:
+            known_heads = files.last.heads if files.last else KnownHeads()
+            requested = with_faces_found(requested, source.data, limits, known_heads)
         header, frames = source.decode(requested)
         requested = with_marks(requested.applied_to(header.kind), header.upright_size, files.marks, limits)
 

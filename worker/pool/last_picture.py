@@ -7,12 +7,13 @@ from collections.abc import Callable
 from typing import Any
 
 from common.formats.tiff_pages import KeptDocument
+from worker.pool.known_heads import KnownHeads
 
 
 class LastPicture:
     """Holds at most one picture, with its file.
 
-    Comparing files is exact, and faster than hashing them.
+    Comparing files is exact, and faster than hashing them. `heads` stay when the picture is forgotten.
     """
 
     def __init__(self) -> None:
@@ -20,6 +21,7 @@ class LastPicture:
         self._is_used = False
         self.document: KeptDocument | None = None
         self._document_sha256 = ""
+        self.heads = KnownHeads()
 
     def keep_document(self, sha256: str, read: Callable[[], bytes]) -> KeptDocument | None:
         """Returns the document of the next render, or None without a hash. Calls `read`, unless it is the last one."""

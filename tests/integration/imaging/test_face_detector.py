@@ -102,6 +102,21 @@ def has_eyes(picture, box):
     return picture.convert("L").crop(box).getextrema()[1] > 225
 
 
+async def test_each_thumbnail_of_a_large_jpeg_hides_its_faces(pool, tmp_path):
+    scene = Image.new("RGB", (1600, 1000), "silver")
+    scene.paste(_two_people(), (1000, 600))
+    (tmp_path / "source").write_bytes(jpeg(scene.resize((3200, 2000))))
+
+    async def shows_eyes(steps):
+        options = RenderOptions(is_quick=True)
+        await pool.render(tmp_path / "source", tmp_path / "out", parse(f"{steps}|format:png"), "owner", options=options)
+        return has_eyes(Image.open(BytesIO((tmp_path / "out").read_bytes())).resize(scene.size), (1050, 780, 1110, 805))
+
+    assert await shows_eyes("resize:800")
+    assert not await shows_eyes("redact:faces|resize:800")
+    assert not await shows_eyes("redact:faces|resize:1600")
+
+
 async def test_no_crop_frame_or_watermark_shows_a_hidden_face(pool, tmp_path):
     people = _two_people()
     source = tmp_path / "source"
