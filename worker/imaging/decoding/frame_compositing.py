@@ -26,7 +26,12 @@ def composed(
     `mode`: L or RGB, the mode of all frames, with or without alpha. `decode` returns the pixels of a stored frame.
     """
     first = decode(stored[0])
-    canvas = Image.new(mode if _stays_opaque(size, first, stored) else f"{mode}A", size)
+    canvas_mode = mode if _stays_opaque(size, first, stored) else f"{mode}A"
+    if len(stored) == 1 and first.mode == canvas_mode == mode:  # It is opaque, and covers the canvas.
+        yield Frame(image=first, duration_ms=stored[0].duration_ms)
+        return
+
+    canvas = Image.new(canvas_mode, size)
     image: Image.Image | None = first
     del first  # so that its memory is free as soon as the canvas has it
     for frame in stored[:-1]:
