@@ -19,9 +19,10 @@ from PIL import Image, ImageChops, ImageCms
 from PIL.TiffImagePlugin import TiffImageFile
 
 from common.domain.processings.processing import Processing
+from common.domain.steps import Fit, Resize
 from common.errors import UnsupportedMedia
-from common.formats import Limits, tiff
-from common.formats.header import FileBytes
+from common.formats import Limits, Size, tiff
+from common.formats.header import FileBytes, upright
 from common.formats.jpeg import read_jpeg
 from common.formats.tiff import TiffHeader
 from worker.imaging.decoding.colour import Profile, to_target
@@ -79,12 +80,20 @@ def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_q
             image = _decoded(data, header, profile, is_deep=True)
     image = image or _decoded(data, header, profile, is_deep=False)
     if header.size != header.grid:
-        image = resampled(image, header.size)
-    if is_quick and image.mode in ("L", "RGB") and (plan := stored_resize(header, processing.leading_resize, 4)):
+        image = resampled(image, _stretched_size(header, processing.leading_resize))
+    may_shrink = is_quick and image.size == header.size and image.mode in ("L", "RGB")
+    if may_shrink and (plan := stored_resize(header, processing.leading_resize, 4)):
         part, target, factor = plan
         block = min(factor // 2, _MAX_BLOCK)
         image = quickly_resampled(reduced(image, (block, block)), target, divided(part, block))
     return still(image, header.orientation)
+
+
+def _stretched_size(header: TiffHeader, resize: Resize | None) -> Size:
+    """Returns the size on paper, or the size after a resize that keeps the whole page, which saves resampling twice."""
+    if resize is None or resize.fit is Fit.FILL:
+        return header.size
+    return upright(resize.size_after(header.upright_size), header.orientation)
 
 
 def _decoded(data: bytes, header: TiffHeader, profile: Profile | None, *, is_deep: bool) -> Image.Image:
