@@ -5,8 +5,10 @@
 
 import numpy as np
 from PIL import Image
+from PIL.ExifTags import IFD, Base
 
-from tests.support.files.pictures import exif_block, jpeg, photo, with_exif
+from common.formats.exif import PREFIX
+from tests.support.files.pictures import jpeg, photo, with_exif
 from worker.imaging.decoding.icc_profiles import display_p3
 
 _SIZE = 4080, 3072
@@ -14,8 +16,11 @@ _HELD_UPRIGHT = 6
 
 
 def phone_photo() -> bytes:
-    """Has about 3 MB, is in Display P3, and must be turned."""
-    return with_exif(phone_photo_without_exif(), exif_block(_HELD_UPRIGHT))
+    """Has about 3 MB, is in Display P3, must be turned, and has a date that its first job records."""
+    exif = Image.Exif()
+    exif[Base.Orientation] = _HELD_UPRIGHT
+    exif.get_ifd(IFD.Exif)[Base.DateTimeOriginal] = "2024:05:01 14:03:22"
+    return with_exif(phone_photo_without_exif(), exif.tobytes().removeprefix(PREFIX))
 
 
 def phone_photo_without_exif() -> bytes:

@@ -1,6 +1,6 @@
-"""Reads the two facts in EXIF that decide how a picture looks.
+"""Reads the two facts in EXIF that decide how a picture looks, and whether it has any texts.
 
-They are which way up it is, and whether its colours are Adobe RGB.
+The facts are which way up the picture is, and whether its colours are Adobe RGB.
 
 This isn't a general parser. Such a parser follows the offset of every entry, and a hostile block of a few kilobytes
 then costs gigabytes.
@@ -8,6 +8,7 @@ Sources: TIFF 6.0, section 2 (header and directories); EXIF 2.32, 4.6.4 and 4.6.
 """
 
 from contextlib import suppress
+from enum import IntEnum
 
 from common.errors import UnsupportedMedia
 from common.formats import Format, Limits
@@ -21,13 +22,27 @@ One JPEG segment holds no more.
 """
 
 PREFIX = b"Exif\0\0"
-# Tags. _EXIF and _INTEROPERABILITY lead to directories of their own.
+# Tags. PHOTO_DIRECTORY and _INTEROPERABILITY lead to directories of their own.
 _ORIENTATION = 0x0112
-_EXIF = 0x8769
+PHOTO_DIRECTORY = 0x8769
 _COLOUR_SPACE = 0xA001
 _INTEROPERABILITY = 0xA005
 _INDEX = 1
 _UNCALIBRATED = 0xFFFF
+# These two are in the photo's directory.
+TIME_TAKEN = 0x9003
+OFFSET_TAKEN = 0x9011
+
+
+class TextTag(IntEnum):
+    """The texts in the first directory that a render process reads."""
+
+    DESCRIPTION = 270
+    ARTIST = 315
+    COPYRIGHT = 33432
+    WINDOWS_TITLE = 0x9C9B
+    WINDOWS_AUTHOR = 0x9C9D
+    WINDOWS_KEYWORDS = 0x9C9E
 
 
 def orientation_in(exif: bytes) -> int:
@@ -53,9 +68,20 @@ def is_adobe_rgb(exif: bytes) -> bool:
     """
     with suppress(UnsupportedMedia):
         tiff = _tiff(exif)
-        photo = Directory(tiff, Directory(tiff).number(_EXIF))
+        photo = Directory(tiff, Directory(tiff).number(PHOTO_DIRECTORY))
         if photo.number(_COLOUR_SPACE) == _UNCALIBRATED:
             return Directory(tiff, photo.number(_INTEROPERABILITY)).content(_INDEX, 3) == b"R03"
+    return False
+
+
+def has_texts(exif: bytes) -> bool:
+    """Returns whether the EXIF has a `TextTag` or the time when the photo was taken. It reads no text."""
+    with suppress(UnsupportedMedia):
+        tiff = _tiff(exif)
+        directory = Directory(tiff)
+        if any(tag in directory for tag in TextTag):
+            return True
+        return TIME_TAKEN in Directory(tiff, directory.number(PHOTO_DIRECTORY))
     return False
 
 

@@ -32,7 +32,7 @@ class Header:
     """What a file says about its picture, read without decoding pixels.
 
     `size` is the picture's as it is stored, before EXIF's `orientation` is applied. `loops` says how often an animation
-    is shown; 0 means for ever. `has_metadata`: it has XMP, IPTC or EXIF. Only `inspect` looks for that.
+    is shown; 0 means for ever. `has_metadata`: it may have texts or a date. Only `inspect` looks for that.
 
     Only `inspect` lists a TIFF's `page_sizes`. They are upright and as on paper, and (0, 0) for a page that can't be
     read. `pixel_sizes` are the same as the file stores them, and empty unless the first differs.

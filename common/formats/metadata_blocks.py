@@ -1,6 +1,7 @@
 """Finds the blocks of XMP, IPTC and EXIF in a file of each format.
 
-The gateway only asks whether there is one. Only a render process unpacks and parses them (worker/imaging/metadata/).
+The gateway only asks whether one may have a text. Only a render process unpacks and reads them
+(worker/imaging/metadata/).
 
 Sources: XMP, part 3, chapter 1; PNG, 11.3; RFC 9649, 2.7; ISO/IEC 23008-12, annex A.
 """
@@ -13,7 +14,7 @@ from typing import NamedTuple
 
 from common.errors import UnsupportedMedia
 from common.formats import Format, jxl
-from common.formats.exif import PREFIX
+from common.formats.exif import PREFIX, has_texts
 from common.formats.header import FileBytes
 from common.formats.heif_boxes import Span, inside_meta, item_extents, kinds
 from common.formats.jpeg import SCAN, find_marker
@@ -60,10 +61,16 @@ def can_have_metadata(kind: Format) -> bool:
 
 
 def has_metadata(file: FileBytes) -> bool:
+    """Whether a render process may find a text or a date in the file."""
+    blocks = blocks_in(file)
     try:
-        return next(blocks_in(file), None) is not None
+        block = next(blocks, None)
+        # Many JPEGs have EXIF only for their orientation. Other formats' blocks can be large or compressed.
+        if block and block.kind is BlockKind.EXIF and file.kind is Format.JPEG and not has_texts(block.read()):
+            block = next(blocks, None)
     except UnsupportedMedia:
         return False
+    return block is not None
 
 
 _JPEG_STARTS = {PREFIX: BlockKind.EXIF, XMP_IN_JPEG: BlockKind.XMP, b"Photoshop 3.0\0": BlockKind.IPTC}

@@ -7,13 +7,17 @@ from dataclasses import asdict
 from pathlib import Path
 
 import pytest
+from PIL import Image
+from PIL.ExifTags import IFD, Base
 
 from common.adapters.render_calls.queue import MAX_JSON_BYTES
 from common.domain.images.embedded import Embedded
 from common.domain.processings.render_options import DEFAULT_OPTIONS, RenderOptions
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly
+from common.formats.exif import TextTag
 from tests.support.files.credited_files import exif, png, saved, sources, xmp
+from tests.support.files.pictures import exif_block, with_exif
 from tests.support.imaging.rendering import LIMITS
 from worker.imaging.metadata.reading import Metadata
 from worker.imaging.rendering import read_embedded, render
@@ -104,6 +108,42 @@ def test_a_file_says_what_exiftool_reads_in_it(name, tags, taken_at):
 @pytest.mark.parametrize("kind", ["JPEG", "PNG", "WEBP", "AVIF", "GIF", "BMP"])
 def test_the_gateway_sees_that_a_file_has_nothing_to_read(kind):
     assert not inspect_quickly(saved(kind), LIMITS).has_metadata
+
+
+def jpeg_with_exif(tags, photo_tags, **options):
+    block = Image.Exif()
+    block.update({Base.Orientation: 6, Base.Software: "an editor"} | tags)
+    block.get_ifd(IFD.Exif).update({Base.ColorSpace: 1} | photo_tags)
+    return saved("JPEG", exif=block.tobytes(), **options)
+
+
+def test_a_jpeg_whose_exif_has_no_texts_needs_no_reading():
+    assert not inspect_quickly(with_exif(saved("JPEG"), exif_block(6)), LIMITS).has_metadata
+    assert not inspect_quickly(jpeg_with_exif({}, {}), LIMITS).has_metadata
+
+
+def test_one_text_or_date_or_further_block_beside_the_orientation_needs_reading():
+    files = [jpeg_with_exif({int(tag): b"ab"}, {}) for tag in TextTag]
+    files.append(jpeg_with_exif({}, {Base.DateTimeOriginal: "2024:05:01 14:03:22"}))
+    files.append(with_exif(saved("JPEG", xmp=xmp("<d:title>A</d:title>")), exif_block(6)))
+    files.append(with_exif(saved("JPEG", exif=exif({270: "A"})), exif_block(6)))
+
+    for content in files:
+        assert read(content) != Embedded()
+        assert inspect_quickly(content, LIMITS).has_metadata
+
+
+def test_damaged_exif_needs_reading_whenever_a_worker_would_find_something():
+    chance = random.Random(1)
+    whole = jpeg_with_exif({270: "A lake"}, {Base.DateTimeOriginal: "2024:05:01 14:03:22"})
+    start = whole.index(b"Exif\0\0") + 6
+    for _ in range(500):
+        content = bytearray(whole)
+        for _ in range(4):
+            content[start + chance.randrange(100)] = chance.randrange(256)
+        content = bytes(content)
+        if not inspect(content, LIMITS).has_metadata:
+            assert Metadata.read(content, Format.JPEG).embedded() == Embedded()
 
 
 def test_the_gateway_sees_every_place_that_a_worker_reads():

@@ -8,21 +8,11 @@ from contextlib import suppress
 
 from common.errors import UnsupportedMedia
 from common.formats import Format, Limits
-from common.formats.exif import PREFIX
+from common.formats.exif import OFFSET_TAKEN, PHOTO_DIRECTORY, PREFIX, TIME_TAKEN, TextTag
 from common.formats.header import FileBytes
 from common.formats.tiff_directory import Directory
 from worker.imaging.metadata.texts import Field, Texts, text_of
 
-ARTIST = 315
-COPYRIGHT = 33432
-_DESCRIPTION = 270
-_WINDOWS_TITLE = 0x9C9B
-_WINDOWS_AUTHOR = 0x9C9D
-_WINDOWS_KEYWORDS = 0x9C9E
-# This leads to the directory with the next two.
-_PHOTO = 0x8769
-_TIME_TAKEN = 0x9003
-_OFFSET_TAKEN = 0x9011
 _LONGEST_FIELD_BYTES = 32 << 10
 
 
@@ -30,19 +20,19 @@ def in_exif(exif: bytes) -> Texts:
     """Raises UnsupportedMedia."""
     tiff = FileBytes(Format.TIFF, exif.removeprefix(PREFIX), Limits())
     directory = Directory(tiff)
-    authors = _text(directory, ARTIST) or _windows_text(directory, _WINDOWS_AUTHOR)
+    authors = _text(directory, TextTag.ARTIST) or _windows_text(directory, TextTag.WINDOWS_AUTHOR)
     # The copyright has a second part, which is the editor's.
-    notices = directory.content(COPYRIGHT, _LONGEST_FIELD_BYTES).split(b"\0")[:2]
+    notices = directory.content(TextTag.COPYRIGHT, _LONGEST_FIELD_BYTES).split(b"\0")[:2]
     texts = {
-        Field.TITLE: [_windows_text(directory, _WINDOWS_TITLE)],
-        Field.CAPTION: [_text(directory, _DESCRIPTION)],
-        Field.KEYWORDS: _windows_text(directory, _WINDOWS_KEYWORDS).split(";"),
+        Field.TITLE: [_windows_text(directory, TextTag.WINDOWS_TITLE)],
+        Field.CAPTION: [_text(directory, TextTag.DESCRIPTION)],
+        Field.KEYWORDS: _windows_text(directory, TextTag.WINDOWS_KEYWORDS).split(";"),
         Field.AUTHORS: authors.split(";"),
         Field.NOTICE: [text_of(b" ".join(notices))],
     }
     with suppress(UnsupportedMedia):  # the directory is missing or damaged
-        photo = Directory(tiff, directory.number(_PHOTO))
-        texts[Field.TAKEN] = [_text(photo, _TIME_TAKEN) + _text(photo, _OFFSET_TAKEN)]
+        photo = Directory(tiff, directory.number(PHOTO_DIRECTORY))
+        texts[Field.TAKEN] = [_text(photo, TIME_TAKEN) + _text(photo, OFFSET_TAKEN)]
     return texts
 
 

@@ -7,13 +7,12 @@ import struct
 from html import escape
 
 from common.formats import Format, Size, jxl
-from common.formats.exif import PREFIX
+from common.formats.exif import PREFIX, TextTag
 from common.formats.metadata_blocks import XMP_IN_GIF, XMP_IN_JPEG, XMP_IN_PNG, XMP_TAG
 from common.formats.png import chunk_of
 from common.formats.webp import riff_chunk
 from worker.imaging.encoding.profile_tag import extended_webp, split_webp
 from worker.imaging.metadata.credit import Credit
-from worker.imaging.metadata.exif import ARTIST, COPYRIGHT
 from worker.imaging.metadata.xmp import DUBLIN_CORE, IPTC_EXTENSION, PHOTOSHOP, PLUS, RDF, RIGHTS
 
 # The prefix, namespace and name of each simple text in XMP, by its field in Credit.
@@ -102,7 +101,7 @@ def _exif(credit: Credit) -> bytes:
 def _fields(credit: Credit) -> dict[int, bytes]:
     return {
         tag: text.encode() + b"\0"
-        for tag, text in ((ARTIST, "; ".join(credit.authors)), (COPYRIGHT, credit.notice))
+        for tag, text in ((TextTag.ARTIST, "; ".join(credit.authors)), (TextTag.COPYRIGHT, credit.notice))
         if text
     }
 
