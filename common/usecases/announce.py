@@ -14,8 +14,8 @@ from common.ports import Ports
 async def announce(ports: Ports, job: Job, *, is_outdated: bool = False) -> Image | None:
     """Updates the cache and wakes readers. Returns the image as it is now, if it has cached that.
 
-    Call this after every change that a reader can see, with the job that has changed. If the job was read before
-    the change, it `is_outdated`, and the image is read again.
+    Call this after every change that a reader can see, with the job that has changed. Only a claim is left out if its
+    job ends at once. If the job was read before the change, it `is_outdated`, and the image is read again.
 
     When the cache is unavailable, readers see the old state until its entry expires, and waiting readers poll for
     changes. They also do in the middle of a long document: see `_is_amid_document`.

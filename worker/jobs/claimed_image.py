@@ -20,6 +20,7 @@ from common.ports import Ports
 from common.usecases.announce import announce
 from common.usecases.publish_job import publish, wake_workers
 from worker.jobs.claim import Claim, now
+from worker.jobs.delayed import starting_after
 from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.leases import renewing_leases
 from worker.jobs.policy import ProcessPolicy
@@ -27,6 +28,8 @@ from worker.jobs.source_files import SourceFiles
 
 # After this time, the visitor who followed a link has probably left.
 VISITORS_WAIT = timedelta(seconds=10)
+# The cache learns of a claim only after this time. Most jobs have ended by then, and have cached a later status.
+ANNOUNCE_AFTER_SECONDS = 0.25
 
 
 class ClaimedImage:
@@ -58,16 +61,17 @@ class ClaimedImage:
 
         Raises the first error of an attempt.
         """
-        try:
-            async with self._keeping_unbegun():
-                yield self
-            await self._publish_released()
-        except asyncio.CancelledError:
-            for attempt in self._attempts:
-                attempt.cancel()
-            raise
-        finally:
-            await asyncio.gather(*self._attempts, return_exceptions=True)
+        async with starting_after(ANNOUNCE_AFTER_SECONDS, self._announce_claim):
+            try:
+                async with self._keeping_unbegun():
+                    yield self
+                await self._publish_released()
+            except asyncio.CancelledError:
+                for attempt in self._attempts:
+                    attempt.cancel()
+                raise
+            finally:
+                await asyncio.gather(*self._attempts, return_exceptions=True)
 
         for attempt in self._attempts:
             attempt.result()
@@ -112,7 +116,6 @@ class ClaimedImage:
                 self.files.unshared = [processing.parse(job.task.processing) for job in self._unbegun]
 
         self._slice_ends_at = now() + TIME_SLICE_SECONDS
-        await self._announce(self._unbegun)
         return self._unbegun.pop(0)
 
     async def _claim_others(self) -> list[Job]:
@@ -193,6 +196,9 @@ class ClaimedImage:
         first_of_each_group = {job.message_group: job for job in reversed(self._unbegun)}
         for job in first_of_each_group.values():
             await publish(self._ports, job, self._policy.stale_after)
+
+    async def _announce_claim(self) -> None:
+        await self._announce([self.claim.job, *self.claim.others])
 
     async def _announce(self, changed: Collection[Job]) -> None:
         """Updates the image's cached status, unless only links have changed, which it doesn't show."""

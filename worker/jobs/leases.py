@@ -4,15 +4,17 @@ A claim holds for a limited time, its lease. If the worker dies, the lease ends,
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Collection
-from contextlib import asynccontextmanager
+from collections.abc import Collection
+from contextlib import AbstractAsyncContextManager
 from datetime import timedelta
+from functools import partial
 from typing import TYPE_CHECKING
 from uuid import UUID
 
 from common.domain.jobs.job import Job
 from common.errors import Unavailable
 from common.observability.telemetry import LEASES_LOST, log
+from worker.jobs.delayed import starting_after
 
 if TYPE_CHECKING:
     from common.adapters.sql.jobs.store import JobStore
@@ -20,28 +22,13 @@ if TYPE_CHECKING:
 RENEWALS_PER_LEASE = 3
 
 
-@asynccontextmanager
-async def renewing_leases(store: JobStore, jobs: Collection[Job], lease: timedelta) -> AsyncIterator[None]:
+def renewing_leases(store: JobStore, jobs: Collection[Job], lease: timedelta) -> AbstractAsyncContextManager[None]:
     """Renews the leases of these jobs during the block. The collection may change meanwhile.
 
     If a lease is lost, the block goes on, and the database refuses that job's result.
     """
     pause_seconds = lease.total_seconds() / RENEWALS_PER_LEASE
-    task: asyncio.Task[None] | None = None
-
-    def start_renewing() -> None:
-        nonlocal task
-        task = asyncio.create_task(_keep_renewing(store, jobs, lease, pause_seconds))
-
-    # Most jobs end before the first renewal, and a timer costs less than a task.
-    timer = asyncio.get_running_loop().call_later(pause_seconds, start_renewing)
-    try:
-        yield
-    finally:
-        timer.cancel()
-        if task:
-            task.cancel()
-            await asyncio.wait([task])
+    return starting_after(pause_seconds, partial(_keep_renewing, store, jobs, lease, pause_seconds))
 
 
 async def _keep_renewing(store: JobStore, jobs: Collection[Job], lease: timedelta, pause_seconds: float) -> None:
