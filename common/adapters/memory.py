@@ -29,7 +29,7 @@ from common.ports.render_calls import (
     WorkerHealth,
 )
 from common.ports.selection_store import MAX_SELECTION_BYTES
-from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION
+from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION, StatusNotifier
 from common.runtime.waiters import Waiters
 
 # How long a call waits for the worker of its process to start.
@@ -87,7 +87,8 @@ class MemoryRenderCalls:
 
 
 class MemoryStatusCache:
-    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, notifier: StatusNotifier, clock: Callable[[], float] = time.monotonic) -> None:
+        self._notifier = notifier
         self._clock = clock
         # Each image with its expiry time, in the order of eviction. None stands for a deleted image.
         self._entries: dict[UUID, tuple[Image | None, float]] = {}
@@ -105,6 +106,10 @@ class MemoryStatusCache:
     async def put(self, image: Image) -> None:
         if await self.version(image.id) <= image.version:
             self._store(image.id, image)
+
+    async def put_and_notify(self, image: Image) -> None:
+        await self.put(image)
+        await self._notifier.notify(image.id)
 
     async def put_deleted(self, image_id: UUID) -> None:
         self._forget_old_entries()

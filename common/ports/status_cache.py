@@ -31,6 +31,12 @@ class StatusCache(Protocol):
     async def put(self, image: Image) -> None:
         """Never replaces a newer version by an older one."""
 
+    async def put_and_notify(self, image: Image) -> None:
+        """Does what `put` does, and then what `StatusNotifier.notify` does, in one exchange.
+
+        It notifies even if the cache has a newer version.
+        """
+
     async def put_deleted(self, image_id: UUID) -> None:
         """Replaces the entry by one with DELETED_VERSION and no image, so that a slow reader can't put it back."""
 

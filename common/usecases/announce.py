@@ -12,7 +12,7 @@ from common.ports import Ports
 
 
 async def announce(ports: Ports, job: Job, *, is_outdated: bool = False) -> Image | None:
-    """Updates the cache and wakes readers. Returns the image as it is now, if it has cached that.
+    """Updates the cache and wakes readers. Returns the image as it is now, if it has read that.
 
     Call this after every change that a reader can see, with the job that has changed. Only a claim is left out if its
     job ends at once. If the job was read before the change, it `is_outdated`, and the image is read again.
@@ -21,8 +21,14 @@ async def announce(ports: Ports, job: Job, *, is_outdated: bool = False) -> Imag
     changes. They also do in the middle of a long document: see `_is_amid_document`.
     """
     # Renditions that only a link asked for aren't cached.
-    image = None if job.rendition.asked_by is AskedBy.LINK else await _update_cache(ports, job, is_outdated=is_outdated)
-    if job.has_outcome:
+    image = (
+        None if job.rendition.asked_by is AskedBy.LINK else await _image_to_cache(ports, job, is_outdated=is_outdated)
+    )
+    if image and job.has_outcome:
+        await _cache_and_notify(ports, image)
+    elif image:
+        await cache_image(ports, image)
+    elif job.has_outcome:
         await notify(ports, job.image_id)
     return image
 
@@ -35,8 +41,7 @@ async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
     Gateways remember which image a key means, and its focus.
     """
     for image in images:
-        await cache_image(ports, image)
-        await notify(ports, image.id)
+        await _cache_and_notify(ports, image)
 
 
 async def announce_deletion(ports: Ports, image_id: UUID) -> None:
@@ -67,19 +72,25 @@ async def notify(ports: Ports, image_id: UUID) -> None:
         log.debug("waiting readers not notified", reason=error.reason)
 
 
-async def _update_cache(ports: Ports, job: Job, *, is_outdated: bool) -> Image | None:
+async def _cache_and_notify(ports: Ports, image: Image) -> None:
+    try:
+        await ports.cache.put_and_notify(image)
+    except Unavailable as error:
+        CACHE_LOST_INVALIDATIONS.inc()
+        log.debug("cache not updated", reason=error.reason)
+        await notify(ports, image.id)  # A cache whose memory is full still passes notifications on.
+
+
+async def _image_to_cache(ports: Ports, job: Job, *, is_outdated: bool) -> Image | None:
     known = None if is_outdated else job.image
     try:
         if not is_outdated and await _is_amid_document(ports, job):
             return None
-        seen = known or await ports.images.get(job.image_id)
-        if seen is not None:
-            await ports.cache.put(seen)
+        return known or await ports.images.get(job.image_id)
     except Unavailable as error:
         CACHE_LOST_INVALIDATIONS.inc()
         log.debug("cache not updated", reason=error.reason)
         return None
-    return seen
 
 
 async def _is_amid_document(ports: Ports, job: Job) -> bool:

@@ -103,6 +103,7 @@ def _one_process(
     database = Database(database_url(settings), 1, settings.service_timeout_seconds)
     stack.push_async_callback(database.close)
     queue = MemoryQueue()
+    notifier = MemoryStatusNotifier()
     tokens: TokenVerifier | None = None
     discovery = None
     if issuer:
@@ -131,8 +132,8 @@ def _one_process(
         messages=queue,
         gauge=queue,
         dead_letters=queue,
-        cache=MemoryStatusCache(),
-        notifier=MemoryStatusNotifier(),
+        cache=MemoryStatusCache(notifier),
+        notifier=notifier,
         renders=MemoryRenderCalls(),
         selections=MemorySelectionStore(),
         tokens=verifier,

@@ -72,7 +72,8 @@ async def cancel(images, job):
 
 
 def ports_of(images):
-    return SimpleNamespace(images=images, catalog=images, cache=MemoryStatusCache(), notifier=MemoryStatusNotifier())
+    notifier = MemoryStatusNotifier()
+    return SimpleNamespace(images=images, catalog=images, cache=MemoryStatusCache(notifier), notifier=notifier)
 
 
 async def begin_to_wait(images, call, waiting):

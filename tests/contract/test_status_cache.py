@@ -11,13 +11,14 @@ from uuid import UUID
 import pytest
 from redis.asyncio import Redis
 
-from common.adapters.memory import MemoryStatusCache
-from common.adapters.redis import RedisClient, RedisStatusCache
+from common.adapters.memory import MemoryStatusCache, MemoryStatusNotifier
+from common.adapters.redis import RedisClient, RedisStatusCache, RedisStatusNotifier
 from common.domain.images.image import Image, OriginCopy
 from common.domain.images.key_state import Awaits, Holds, KeyState, Superseded, Trashed, TrashedVersion, Unkeyed
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
-from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION, StatusCache
+from common.ports.status_cache import CACHED_SECONDS, DELETED_VERSION, StatusCache, StatusNotifier
 from tests.support.rows.builders import image
+from tests.support.rows.caches import until_heard
 
 THEN = "2026-01-02T03:04:05Z"
 STORED_FORMS = [
@@ -43,6 +44,7 @@ class Cache:
     """
 
     port: StatusCache
+    notifier: StatusNotifier
     let_pass: Callable[[UUID, float], Awaitable[None]]
 
 
@@ -58,23 +60,37 @@ async def cache(request: pytest.FixtureRequest) -> AsyncIterator[Cache]:
             key = f"image:{image_id}"
             await redis.pexpire(key, await redis.pttl(key) - round(seconds * 1000))
 
-        yield Cache(RedisStatusCache(client), let_pass)
+        notifier = RedisStatusNotifier(client)
+        yield Cache(RedisStatusCache(client), notifier, let_pass)
+        await notifier.close()
         await client.connection_pool.disconnect()
 
 
 def in_memory() -> Cache:
     now = 1000.0
+    notifier = MemoryStatusNotifier()
 
     async def let_pass(_: UUID, seconds: float) -> None:
         nonlocal now
         now += seconds
 
-    return Cache(MemoryStatusCache(lambda: now), let_pass)
+    return Cache(MemoryStatusCache(notifier, lambda: now), notifier, let_pass)
 
 
 def versions(*numbers: int) -> list[Image]:
     first = image()
     return [replace(first, version=number, width=number) for number in numbers]
+
+
+async def test_put_and_notify_wakes_readers_and_keeps_the_newer_version(cache: Cache) -> None:
+    older, newer = versions(1, 2)
+    await until_heard(cache.notifier, cache.notifier)
+
+    for announced in (newer, older):
+        with cache.notifier.subscribe(newer.id) as notified:
+            await cache.port.put_and_notify(announced)
+            await asyncio.wait_for(notified.wait(), 30)
+        assert await cache.port.get(newer.id) == newer
 
 
 async def test_an_entry_keeps_focus_copy_and_replacement(cache: Cache) -> None:

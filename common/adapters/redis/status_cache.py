@@ -16,6 +16,7 @@ from pydantic_core import from_json, to_json
 
 from common.adapters.redis.client import RedisClient
 from common.adapters.redis.cluster_mode import KEYS_OF_TWO_SLOTS
+from common.adapters.redis.notifier import CHANNEL
 from common.domain.images.image import Image
 from common.domain.images.key_state import key_fields, key_state_of
 from common.domain.images.stored_privacy import privacy_fields, privacy_labels
@@ -25,11 +26,14 @@ IMAGE = TypeAdapter(Image)
 # A 64-bit version has at most 20 digits, so an entry's bytes up to this index hold it and the space.
 _LAST_VERSION_INDEX = 20
 # Stores an entry unless Redis has a newer version. As a script, it compares and writes in one atomic step.
-# KEYS: the entry's key. ARGV: the version, the image's JSON, the milliseconds until it expires.
+# KEYS: the entry's key. ARGV: the version, the image's JSON, the milliseconds until it expires, and perhaps a
+# channel and a message for it.
 PUT = """
 local known = redis.call('GET', KEYS[1])
-if known and tonumber(string.match(known, '^%d+') or 0) > tonumber(ARGV[1]) then return end
-redis.call('SET', KEYS[1], ARGV[1] .. ' ' .. ARGV[2], 'PX', ARGV[3])
+if not known or tonumber(string.match(known, '^%d+') or 0) <= tonumber(ARGV[1]) then
+    redis.call('SET', KEYS[1], ARGV[1] .. ' ' .. ARGV[2], 'PX', ARGV[3])
+end
+if ARGV[4] then redis.call('PUBLISH', ARGV[4], ARGV[5]) end
 """
 
 
@@ -78,6 +82,10 @@ class RedisStatusCache:
 
     async def put(self, image: Image) -> None:
         await self._put(keys=[_key_of(image.id)], args=[image.version, _to_json(image), CACHED_SECONDS * 1000])
+
+    async def put_and_notify(self, image: Image) -> None:
+        entry = image.version, _to_json(image), CACHED_SECONDS * 1000
+        await self._put(keys=[_key_of(image.id)], args=[*entry, CHANNEL, str(image.id)])
 
     async def put_deleted(self, image_id: UUID) -> None:
         await self._put(keys=[_key_of(image_id)], args=[DELETED_VERSION, "", CACHED_SECONDS * 1000])

@@ -81,7 +81,8 @@ class World:
         self.images = MemoryStores()
         self.blobs = FakeBlobStore()
         self.queue = MemoryQueue()
-        self.cache = MemoryStatusCache()
+        self.notifier = MemoryStatusNotifier()
+        self.cache = MemoryStatusCache(self.notifier)
         self.tokens = FakeTokenVerifier(
             {
                 "alice-token": Principal(subject="alice", roles=frozenset({"user"})),
@@ -89,7 +90,6 @@ class World:
                 "admin-token": Principal(subject="root", roles=frozenset({"user", "admin"})),
             }
         )
-        self.notifier = MemoryStatusNotifier()
         self.events = FakeEventLog()
         self.handover = MemorySelectionStore()
         self.ports = Ports(

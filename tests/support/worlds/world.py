@@ -152,7 +152,7 @@ class World:
         self.blobs = FakeBlobStore()
         self.queue = MemoryQueue()
         self.notifier = MemoryStatusNotifier()
-        self.cache = MemoryStatusCache(lambda: self.now.timestamp())
+        self.cache = MemoryStatusCache(self.notifier, lambda: self.now.timestamp())
         self.renderer = ScriptedRenderer()
         self.claimer = new_claimer(1)
         self.tally = Tally()

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import pytest
 
-from common.adapters.memory import MemoryStatusCache
+from common.adapters.memory import MemoryStatusCache, MemoryStatusNotifier
 from common.ports.status_cache import StatusCache
 from tests.support.rows.builders import image
 
@@ -95,7 +95,7 @@ def interleavings(*lengths: int) -> Iterator[list[int]]:
 async def test_no_order_of_steps_shows_a_status_going_backwards(quick_readers: int) -> None:
     """Nor an old one to whoever asks in the end."""
     for order in interleavings(3, 3, quick_readers, 2):
-        race = Race(MemoryStatusCache())
+        race = Race(MemoryStatusCache(MemoryStatusNotifier()))
         steps = [iter(each) for each in (race.reader(), race.reader(), race.quick_reader(), race.worker())]
         for who in order:
             race.now += 1

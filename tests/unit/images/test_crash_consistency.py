@@ -215,7 +215,7 @@ async def process_from_the_queue(life: Life, ports: Ports) -> None:
 
 
 async def process_without_the_store(life: Life, ports: Ports) -> None:
-    await life.process(life.image, Failing(ports, 3).ports, RETRY)
+    await life.process(life.image, Failing(ports, 2).ports, RETRY)
 
 
 async def process_until_told_to_stop(life: Life, ports: Ports) -> None:
@@ -294,7 +294,7 @@ async def one_whose_workers_all_died(life: Life) -> None:
 async def one_without_its_dead_letter(life: Life) -> None:
     await life.given(b"bad")
     # at the dead letter
-    await life.do_it(Failing(life.ports, 7).ports)
+    await life.do_it(Failing(life.ports, 5).ports)
     assert not life.queue.dead_letters
     life.let_pass(LEASE)
 
@@ -429,11 +429,11 @@ async def read(life: Life, ports: Ports) -> None:
 
 # Readers see all renditions of an image together.
 SHOWN = "images.get cache.put"
-EACH = f"blobs.put jobs.complete {SHOWN} notifier.notify"
-CLAIMED = "jobs.claim cache.put blobs.read"
-DIED = "jobs.fail cache.put notifier.notify dead_letters.publish_dead jobs.finish"
+EACH = "blobs.put jobs.complete images.get cache.put_and_notify"
+CLAIMED = "jobs.claim blobs.read"
+DIED = "jobs.fail cache.put_and_notify dead_letters.publish_dead jobs.finish"
 RETRIED = "jobs.requeue cache.put"
-GONE = "cache.put notifier.notify"
+GONE = "cache.put_and_notify"
 FINISHING = "cache.put_deleted notifier.notify keys.trashed_with blobs.is_shared"
 WALKED = f"{'blobs.keys ' * 5}upkeep.scan upkeep.scan_deletions blobs.keys"
 REMOVED = "images.get images.job blobs.delete"
@@ -442,11 +442,11 @@ SET_ASIDE = "images.get images.job blobs.head blobs.owner_hash blobs.copy blobs.
 DEEDS = {
     "upload": Deed(nothing, upload, "blobs.put images.add queue.publish dispatch.mark_published"),
     "upload of several": Deed(nothing, upload_of_several, "blobs.put images.add queue.publish dispatch.mark_published"),
-    "process several": Deed(several, process, f"jobs.claim jobs.claim_others {SHOWN} blobs.read {EACH} {EACH} {EACH}"),
+    "process several": Deed(several, process, f"jobs.claim jobs.claim_others blobs.read {EACH} {EACH} {EACH}"),
     "process several until told to stop": Deed(
         several,
         process_until_told_to_stop,
-        f"jobs.claim jobs.claim_others {SHOWN} blobs.read jobs.requeue {SHOWN} jobs.release {SHOWN}",
+        f"jobs.claim jobs.claim_others blobs.read jobs.requeue {SHOWN} jobs.release {SHOWN}",
     ),
     "add a rendition": Deed(
         one_that_nobody_has_read,
@@ -470,19 +470,19 @@ DEEDS = {
         upload_whose_commit_times_out,
         "blobs.put images.add images.resolve_add queue.publish dispatch.mark_published",
     ),
-    "process": Deed(Life.given, process, f"{CLAIMED} blobs.put jobs.complete cache.put notifier.notify"),
+    "process": Deed(Life.given, process, f"{CLAIMED} blobs.put jobs.complete cache.put_and_notify"),
     "process a large file": Deed(
-        a_large_one, process, "jobs.claim cache.put blobs.fetch blobs.put jobs.complete cache.put notifier.notify"
+        a_large_one, process, "jobs.claim blobs.fetch blobs.put jobs.complete cache.put_and_notify"
     ),
     "process from the queue": Deed(
         one_in_a_backlog,
         process_from_the_queue,
-        f"jobs.claim_batch {CLAIMED.partition(' ')[2]} blobs.put jobs.complete cache.put notifier.notify",
+        f"jobs.claim_batch {CLAIMED.partition(' ')[2]} blobs.put jobs.complete cache.put_and_notify",
     ),
     "process a bad one": Deed(a_bad_one, process, f"{CLAIMED} {DIED}"),
     "process a hard one": Deed(a_hard_one, process, f"{CLAIMED} {RETRIED}"),
     "process a hard one for the last time": Deed(a_hard_one_at_its_last_attempt, process, f"{CLAIMED} {DIED}"),
-    "process without the store": Deed(Life.given, process_without_the_store, f"jobs.claim cache.put {RETRIED}"),
+    "process without the store": Deed(Life.given, process_without_the_store, f"jobs.claim {RETRIED}"),
     "process until told to stop": Deed(Life.given, process_until_told_to_stop, f"{CLAIMED} {RETRIED}"),
     "process what is taken over": Deed(
         Life.given, process_what_is_taken_over, f"{CLAIMED} blobs.put jobs.complete blobs.delete"

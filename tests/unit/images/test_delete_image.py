@@ -181,8 +181,14 @@ async def check_gone(world: World, image: Image, at: str) -> None:
     assert list(world.queue.dead_letters) == []
 
 
-WORKERS_CALLS = ["jobs.claim", "cache.put", "blobs.read", "blobs.put", "jobs.complete"]
-AFTERWARDS = ["cache.put", "notifier.notify"]
+WORKERS_CALLS = ["jobs.claim", "blobs.read", "blobs.put", "jobs.complete"]
+AFTERWARDS = ["cache.put_and_notify"]
+
+
+@pytest.fixture(autouse=True)
+def no_job_counts_as_slow(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise a busy machine would add a call to those above."""
+    monkeypatch.setattr("worker.jobs.claimed_image.ANNOUNCE_AFTER_SECONDS", 3600)
 
 
 @before_or_after
@@ -236,7 +242,7 @@ async def test_nothing_survives_where_more_goes_wrong_after_a_deletion_during_th
         names.append(disturbed.at)
         if await world.images.get(image.id) is not None:
             # it came to no render, and so to no deletion
-            assert disturbed.at in ("jobs.claim", "cache.put", "blobs.read")
+            assert disturbed.at in ("jobs.claim", "blobs.read")
             await delete(world, image)
         await finish_later(world)
         assert await world.remains(image) == [], disturbed.at

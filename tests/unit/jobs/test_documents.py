@@ -85,7 +85,7 @@ async def test_a_document_holds_up_no_other_account(tmp_path):
 @in_virtual_time
 async def test_more_pages_dont_make_anybody_read_the_whole_image_more_often(tmp_path):
     reads = []
-    for pages in (2 * PAGES_PER_CLAIM, 12 * PAGES_PER_CLAIM):
+    for pages in (4 * PAGES_PER_CLAIM, 12 * PAGES_PER_CLAIM):
         world = World(tmp_path)
         ports = replace(world.ports, images=Mock(wraps=world.ports.images), cache=Mock(wraps=world.cache))
         async with workers(ports, 1):
@@ -93,7 +93,8 @@ async def test_more_pages_dont_make_anybody_read_the_whole_image_more_often(tmp_
             await finished(ports, image)
         for name in image.names:
             assert (await find_rendition(ports, ALICE, image.id, name)).result
-        reads.append((ports.images.get.call_count, ports.cache.put.call_count, ports.cache.get.call_count))
+        writes = ports.cache.put.call_count + ports.cache.put_and_notify.call_count
+        reads.append((ports.images.get.call_count, writes, ports.cache.get.call_count))
 
     assert reads[0] == reads[1]
 

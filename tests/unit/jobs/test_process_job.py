@@ -89,6 +89,21 @@ async def test_the_cache_never_shows_the_state_before(world: World) -> None:
     assert await known(world.cache, image.id) == image, "a slow reader put the old state back"
 
 
+@pytest.mark.parametrize(("render_seconds", "cached"), [(0.1, ["completed"]), (1, ["processing", "completed"])])
+@in_virtual_time
+async def test_only_a_slow_job_is_cached_as_processing(tmp_path, monkeypatch, render_seconds, cached):
+    world = worlds.World(tmp_path)
+    image = await world.submit()
+    put = AsyncMock(wraps=world.cache.put)
+    monkeypatch.setattr(world.cache, "put", put)
+    world.renderer.meanwhile = lambda: asyncio.sleep(render_seconds)
+
+    await world.process(image)
+    await asyncio.sleep(1)
+
+    assert [call.args[0].status for call in put.call_args_list] == cached
+
+
 async def test_announcing_a_completion_does_not_overwrite_a_later_deletion(world: World) -> None:
     """A deletion between the completion and its announcement."""
     complete = world.images.complete
