@@ -109,7 +109,7 @@ async def find_content(ports: Ports, principal: Principal, image_id: UUID) -> Co
 async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, name: str) -> Rendition:
     """Returns the rendition with this name.
 
-    Raises ImageNotFound.
+    Raises ImageNotFound, which is a NoSuchRendition if only the name is missing.
     """
 
     def is_final(image: Image) -> bool:
@@ -121,7 +121,7 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
     image = await get_image(ports, principal, image_id, is_enough=is_final)
     rendition = image.named().get(name)
     if rendition is None:
-        raise ImageNotFound(
+        raise NoSuchRendition(
             "The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT."
         )
     return rendition

@@ -12,7 +12,7 @@ from common.domain.images.image import Priority
 from common.domain.images.rendition import Rendition
 from common.domain.images.upload_options import NAME, check_name, checked_priority
 from common.domain.processings.presets import names_preset
-from common.errors import ImageNotFound, InvalidParameter
+from common.errors import InvalidParameter, NoSuchRendition
 from common.resources import RenditionResource
 from gateway.auth import Caller, CallerOrReader
 from gateway.http.json_bodies import describes_json, json_body
@@ -117,7 +117,7 @@ async def read_rendition(
     try:
         with gateway.limits.paid_by(caller.payer):
             rendition = await find_rendition(gateway.ports, caller, image_id, name)
-    except ImageNotFound:
+    except NoSuchRendition:
         if not await has_pages(gateway, caller, image_id, name):
             raise
         return await read_pages(request, gateway, caller, image_id, name)
