@@ -1,6 +1,5 @@
 """The commands that compare two commits."""
 
-import subprocess
 import traceback
 from enum import StrEnum
 from fnmatch import fnmatchcase
@@ -10,7 +9,7 @@ from typing import Annotated
 import typer
 
 from bench import change_cost, path_cost, start_cost, upload_cost
-from bench.commands import Out
+from bench.commands import Out, resolve_commit
 from bench.everyday import report
 from bench.everyday.scenarios import SCENARIOS, runs_on
 from bench.everyday.sites import System
@@ -43,8 +42,8 @@ def everyday(
     """Whether ordinary traffic is served as well as by another commit. It takes about ten minutes.
 
     Exits with 1 if this checkout is clearly worse, and with 2 if the two couldn't be compared."""
-    base = _resolve(against, "--against")
-    candidate = None if commit is None else _resolve(commit, "--commit")
+    base = resolve_commit(against, "--against")
+    candidate = None if commit is None else resolve_commit(commit, "--commit")
     systems = [system] if system else [*System]
     names = _select(only or ["*"], systems)
     try:
@@ -68,7 +67,7 @@ def uploads(
     out: Out = Path("bench-results"),
 ) -> None:
     """An upload's CPU time in all processes, with one rendition and with five, beside another commit."""
-    upload_cost.run(out, _resolve(against, "--against"), [system] if system else [*System], turns)
+    upload_cost.run(out, resolve_commit(against, "--against"), [system] if system else [*System], turns)
 
 
 def paths(
@@ -79,7 +78,7 @@ def paths(
     out: Out = Path("bench-results"),
 ) -> None:
     """The CPU time of a new, a stored and a popular picture on one server, beside another commit."""
-    path_cost.run(out, _resolve(against, "--against"), turns)
+    path_cost.run(out, resolve_commit(against, "--against"), turns)
 
 
 def start(
@@ -91,7 +90,7 @@ def start(
     out: Out = Path("bench-results"),
 ) -> None:
     """The CPU time in which the help and the commands that call the API start, beside another commit."""
-    start_cost.run(out, _resolve(against, "--against"), turns, port)
+    start_cost.run(out, resolve_commit(against, "--against"), turns, port)
 
 
 def changes(
@@ -119,18 +118,8 @@ def moves(
     # No other benchmark needs Playwright.
     from bench import page_moves
 
-    own = _resolve(commit, "--commit") if commit else None
-    page_moves.run(out, _resolve(against, "--against"), own, [only] if only else [*PageAction], pictures, turns)
-
-
-def _resolve(ref: str, option: str) -> str:
-    command = ["git", "rev-parse", "--verify", "--short", "--end-of-options", f"{ref}^{{commit}}"]
-    found = subprocess.run(command, check=False, capture_output=True, text=True)
-    if found.returncode:
-        raise typer.BadParameter(
-            f"this clone has no commit {ref!r}; if it is shallow, run git fetch --unshallow", param_hint=option
-        )
-    return found.stdout.strip()
+    own = resolve_commit(commit, "--commit") if commit else None
+    page_moves.run(out, resolve_commit(against, "--against"), own, [only] if only else [*PageAction], pictures, turns)
 
 
 def _select(patterns: list[str], systems: list[System]) -> list[str]:

@@ -14,9 +14,10 @@ from bench import memory as after_work
 from bench import pipeline as pipelines
 from bench import server as one_server
 from bench import simulation as simulations
-from bench.commands import Out
+from bench.commands import Out, resolve_commit
 from bench.size import audit, backlog, captions, job_lists, library, migration, update
 from bench.spike import report as spikes
+from bench.spike.measure import Spikes
 from bench.spike.targets import Kind, System
 
 
@@ -177,6 +178,12 @@ def spike(
     seconds: Annotated[
         float, typer.Option(min=3, max=120, help="how long a spike lasts; below 30, a collapse may not show")
     ] = 30,
+    capacity: Annotated[
+        float | None, typer.Option(metavar="N", min=1, help="requests a second that --times multiplies; else measured")
+    ] = None,
+    against: Annotated[
+        str | None, typer.Option(metavar="REF", help="a commit that gets the same requests at the same rates")
+    ] = None,
     out: Out = Path("bench-results"),
 ) -> None:
     """How many clients are served in time while more arrive than a system can serve, beside imgproxy.
@@ -195,7 +202,8 @@ def spike(
             )
         elif Kind.PATH in kinds:
             typer.echo(f"{each}: left out, because it isn't on the PATH")
-    spikes.run(out, cases, times or [0.8, 2, 4], seconds)
+    base = resolve_commit(against, "--against") if against else None
+    spikes.run(out, cases, Spikes(times or [0.8, 2, 4], seconds, capacity), base)
 
 
 def size(

@@ -6,11 +6,13 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
+from dataclasses import dataclass
 from typing import Any
 
 import uvloop
 
 from bench import processes
+from bench.running import THIS_CHECKOUT, Command
 from bench.spike.clients import Reply, at_random, send, steady_rate
 from bench.spike.targets import Kind, System, Target, started
 from tests.support.files.pictures import jpeg, photo
@@ -21,7 +23,19 @@ BYSTANDERS_PER_SECOND = 0.5
 QUICK_SECONDS = 2
 
 
-def measure(system: System, kind: Kind, multiples: list[float], seconds: float) -> Iterator[Row]:
+@dataclass(frozen=True)
+class Spikes:
+    """The loads to send, each for `seconds`, as multiples of `capacity`.
+
+    `capacity`: requests a second, or None to measure it first.
+    """
+
+    multiples: list[float]
+    seconds: float
+    capacity: float | None = None
+
+
+def measure(system: System, kind: Kind, spikes: Spikes, command: Command = THIS_CHECKOUT) -> Iterator[Row]:
     # A thumbnail's original is so small that the gateway is slower than the worker.
     picture = jpeg(photo(320, 240) if kind is Kind.THUMBNAIL else photo(1920, 1280))
     with ExitStack() as cleanup:
@@ -30,21 +44,24 @@ def measure(system: System, kind: Kind, multiples: list[float], seconds: float) 
             """Replaces a system that still has a backlog."""
             if target is None or not _becomes_idle(target, 8):
                 cleanup.close()
-                target = cleanup.enter_context(started(system, kind, picture))
+                target = cleanup.enter_context(started(system, kind, picture, command))
                 uvloop.run(_warm_up(target))
                 if not _becomes_idle(target, 60):
                     raise TimeoutError(f"{system} is still busy a minute after its warm-up")
             return target
 
         target = None
-        capacity = 0.0
-        for clients in CLIENTS:
-            target = rested(target)
-            capacity = max(capacity, uvloop.run(steady_rate(target.port, target.load, clients, seconds / 7)))
-        for multiple in multiples:
+        capacity = spikes.capacity
+        if capacity is None:
+            rates = []
+            for clients in CLIENTS:
+                target = rested(target)
+                rates.append(uvloop.run(steady_rate(target.port, target.load, clients, spikes.seconds / 7)))
+            capacity = max(rates)
+        for multiple in spikes.multiples:
             target = rested(target)
             about = {"kind": kind.value, "system": system.value, "capacity": capacity, "multiple": multiple}
-            yield about | uvloop.run(_spike(target, capacity, multiple, seconds))
+            yield about | uvloop.run(_spike(target, capacity, multiple, spikes.seconds))
 
 
 async def _warm_up(target: Target) -> None:

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 import httpx
 
 from bench.peer_servers import imgproxy_server
-from bench.running import run_command, running, stopped_by_signals
+from bench.running import Command, run_command, running, stopped_by_signals
 from bench.server import one_server
 from bench.spike.clients import Request
 from bench.spike.requests import LINK_KEY, get, new_files, new_links, uploads
@@ -67,13 +67,13 @@ class Target:
 
 
 @contextmanager
-def started(system: System, kind: Kind, picture: bytes) -> Iterator[Target]:
+def started(system: System, kind: Kind, picture: bytes, command: Command) -> Iterator[Target]:
     with stopped_by_signals(), tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as cleanup:
         for account in ACCOUNTS:
             Path(folder, account).mkdir()
             Path(folder, account, "0.jpg").write_bytes(picture)
         yield (
-            _ours(system, kind, picture, Path(folder), cleanup)
+            _ours(system, kind, picture, command, Path(folder), cleanup)
             if system.is_ours
             else _imgproxy(system, Path(folder), cleanup)
         )
@@ -86,17 +86,17 @@ def _imgproxy(system: System, folder: Path, cleanup: ExitStack) -> Target:
     return Target(urlsplit(url).port or 80, [pid], [folder / "imgproxy.log"], load, {"probes": repeat(get("/health"))})
 
 
-def _ours(system: System, kind: Kind, picture: bytes, folder: Path, cleanup: ExitStack) -> Target:
+def _ours(system: System, kind: Kind, picture: bytes, command: Command, folder: Path, cleanup: ExitStack) -> Target:
     sources = {name: {"origin": str(folder / name), "public": True, "new_per_minute": 100_000} for name in ACCOUNTS}
     settings: dict[str, Any] = {"sources": json.dumps(sources), "link_keys": LINK_KEY.hex(), "max_renditions": 1000}
     if system is System.SERVE:
         usual_timeout = Settings.model_fields["service_timeout_seconds"].default
-        server = cleanup.enter_context(one_server(folder, service_timeout_seconds=usual_timeout, **settings))
+        server = cleanup.enter_context(one_server(folder, command, service_timeout_seconds=usual_timeout, **settings))
         url, pids, logs = server.url, [server.pid], [folder / "log"]
         where = ["--data", "data"]
         environment = {}
     else:
-        stack = cleanup.enter_context(running(folder, api_keys_only=True, **settings))
+        stack = cleanup.enter_context(running(folder, command, api_keys_only=True, **settings))
         programs = [*stack.gateways, *stack.workers]
         url, pids, logs = stack.gateway_url, [each.pid for each in programs], [each.log for each in programs]
         where, environment = [], stack.environment
@@ -104,7 +104,7 @@ def _ours(system: System, kind: Kind, picture: bytes, folder: Path, cleanup: Exi
     def requests_of(account: str) -> Iterator[Request]:
         if kind in QUERIES:
             return new_files(folder / account, f"/s/{account}/{{}}?{QUERIES[kind]}")
-        key = run_command(folder, "keys", "add", account, *where, environment=environment)
+        key = run_command(folder, "keys", "add", account, *where, environment=environment, command=command)
         if kind is Kind.UPLOAD:
             return uploads(key, picture)
         return new_links(_uploaded(url, key, picture, LINKED_IMAGES if account == BUSY else 1))
