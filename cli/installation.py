@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from cli.optional_imports import hiding_rich
 from common.errors import Unavailable, WrongConfiguration
+from common.runtime.optional_imports import hiding_rich
 
 if TYPE_CHECKING:
     from common.config.settings import Settings

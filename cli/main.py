@@ -23,13 +23,13 @@ from cli.copying import command as copying
 from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for
 from cli.messages import EXPECTED_ERRORS, message_and_exit_code
-from cli.optional_imports import skip_httpx_command
 from cli.pictures import webhooks
 from cli.pictures.failed import command as failed
 from cli.pictures.jobs import command as jobs
 from cli.pictures.renditions import command as renditions
 from cli.server import face_models
 from common.observability.propagators import propagate_w3c_alone
+from common.runtime.optional_imports import skip_httpx_command
 
 app = Commands(
     "Stores, resizes and converts pictures. To try it, run `image-processor standalone`.\n\n"
