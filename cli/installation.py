@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from common.errors import Unavailable, WrongConfiguration
-from common.runtime.optional_imports import hiding_rich
+from common.runtime.optional_imports import import_structlog
 
 if TYPE_CHECKING:
     from common.config.settings import Settings
@@ -107,8 +107,8 @@ def default_server_folder() -> Path | None:
 
 def configure_logging(level: str, log_format: Literal["auto", "json", "text"]) -> None:
     """Sets up logging. This wrapper delays the import of the logging libraries, which `--help` doesn't need."""
-    with hiding_rich():  # The logs have plain tracebacks.
-        from common.observability import log_output
+    import_structlog()
+    from common.observability import log_output
 
     log_output.configure_logging(level, log_format)
 

@@ -29,7 +29,7 @@ from cli.pictures.jobs import command as jobs
 from cli.pictures.renditions import command as renditions
 from cli.server import face_models
 from common.observability.propagators import propagate_w3c_alone
-from common.runtime.optional_imports import skip_httpx_command
+from common.runtime.optional_imports import import_structlog, skip_httpx_command
 
 app = Commands(
     "Stores, resizes and converts pictures. To try it, run `image-processor standalone`.\n\n"
@@ -84,6 +84,7 @@ def main() -> None:
 @app.command()
 def gateway(check: CHECK = False) -> None:
     """Run the HTTP gateway."""
+    import_structlog()
     from cli.running import run
     from common.config.settings import load
     from gateway.url_settings import check_url_settings
@@ -105,6 +106,7 @@ def worker(check: CHECK = False) -> None:
     """Run a worker, which renders pictures.
 
     Run as many workers as you need."""
+    import_structlog()
     import asyncio
 
     from cli.running import run
@@ -163,6 +165,7 @@ def standalone(
     """Try everything in one process, on this machine alone.
 
     It needs no other service, and logs a demo user in. For production, use `serve`."""
+    import_structlog()
     from cli.one_process.free_port import announce_free_port, port_of
     from cli.one_process.settings import standalone_settings
     from cli.one_process.source_options import with_sample_source, with_trial_sources
@@ -225,6 +228,7 @@ def serve(
     """Run everything on one server, in production.
 
     Put a proxy for TLS in front of it."""
+    import_structlog()
     from cli.server.serve import run_serve
 
     run_serve(data, url, host, port, source or [], public_source or [])

@@ -17,6 +17,7 @@ from common.errors import ImageNotFound
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.runtime.distribution import installed_version
+from common.runtime.optional_imports import hiding
 from common.usecases.guard_database import DatabaseGuard
 from gateway.accounts.routes import accounts_router
 from gateway.archives.routes import archives_router
@@ -103,6 +104,7 @@ class _Api(DescribedApi):
         return layer
 
 
+@hiding("pydantic.v1")  # FastAPI would import it, only to check that no route uses it.
 def create_app(
     settings: Settings,
     ports: Ports,

@@ -1,12 +1,13 @@
 """Keeps libraries from importing optional parts that no command uses.
 
-httpx and structlog import `rich` whenever it is installed, which takes longer than their own import.
-Python raises ImportError for a module that is None in `sys.modules`, and both libraries then go on without it.
+Some libraries import another whenever it is installed, which takes time, and megabytes in each process.
+Python raises ImportError for a module that is None in `sys.modules`, and they then go on without it.
 """
 
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib import import_module
 
 
 def skip_httpx_command() -> None:
@@ -15,13 +16,25 @@ def skip_httpx_command() -> None:
 
 
 @contextmanager
-def hiding_rich() -> Iterator[None]:
-    """Makes `rich` look uninstalled inside the block, unless it is loaded already."""
-    if "rich" in sys.modules:
+def hiding(module: str) -> Iterator[None]:
+    """Makes the module look uninstalled inside the block, unless it is loaded already.
+
+    Other threads can't import it either meanwhile, so use this only while a program starts.
+    """
+    if module in sys.modules:
         yield
         return
-    sys.modules["rich"] = None  # type: ignore[assignment] # the stubs don't know of None
+    sys.modules[module] = None  # type: ignore[assignment] # the stubs don't know of None
     try:
         yield
     finally:
-        del sys.modules["rich"]
+        del sys.modules[module]
+
+
+def import_structlog() -> None:
+    """Imports structlog without `rich`, because the logs have plain tracebacks.
+
+    Call it before importing the service.
+    """
+    with hiding("rich"):
+        import_module("structlog")

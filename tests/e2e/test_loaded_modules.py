@@ -30,6 +30,7 @@ BY_NONE = {
     "rawpy",
 }
 BY_NONE |= {"ecdsa"}  # as SECURITY.md promises
+BY_NONE |= {"rich", "opentelemetry.sdk.metrics", "pydantic.v1"}  # libraries import these if they can
 
 
 def loaded_after_an_upload(stack):
