@@ -179,6 +179,7 @@ class LimitedProtocol(H11Protocol):
         super().__init__(*arguments, **options)
         self.conn, self.app = _Parser(self._refuse), self._respond
         self._deadlines: dict[str, asyncio.TimerHandle] = {}
+        self._next_chunk_by = 0.0  # of a body that is being drained
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
@@ -236,8 +237,12 @@ class LimitedProtocol(H11Protocol):
         # Given an error, uvicorn would leave its timer running, which keeps this object for as long as an idle
         # connection.
         super().connection_lost(None)
-        # These refer back to this object, so its buffers would stay until the garbage is collected.
-        self.conn, self.app = h11.Connection(h11.SERVER), self.config.loaded_app
+        # These refer back to this object, so its buffers would stay until the garbage is collected. Under overload,
+        # collecting it would also take a seventh of the time.
+        self.conn = h11.Connection(h11.SERVER)
+        self.app = self.config.loaded_app
+        if self.cycle:
+            self.cycle.conn = self.conn
 
     async def _respond(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Runs the application.
@@ -276,27 +281,26 @@ class LimitedProtocol(H11Protocol):
 
         Closes the connection if the body exceeds a limit.
         """
-        began = next_chunk_by = self.loop.time()
+        began = self._next_chunk_by = self.loop.time()
         received = 0
-
-        def extend_or_close() -> None:
-            seconds_left = next_chunk_by - self.loop.time()
-            has_slot = self in self._long_drains or len(self._long_drains) < self._max_connections() * LONG_DRAIN_SHARE
-            if seconds_left > 0 and has_slot:
-                self._long_drains.add(self)
-                self._clear_deadline("drain")
-                self._set_deadline("drain", seconds_left, extend_or_close)
-            else:
-                self.transport.close()
-
-        self._set_deadline("drain", DRAIN_SECONDS, extend_or_close)
+        self._set_deadline("drain", DRAIN_SECONDS, self._extend_drain_or_close)
         while self.conn.their_state is h11.SEND_BODY and (message := await receive())["type"] != "http.disconnect":
             # Without `pop`, the chunk would stay in memory until the next one comes.
             received = received + len(message.pop("body"))
             now = self.loop.time()
-            next_chunk_by = now + max_pause_seconds(received, now - began)
+            self._next_chunk_by = now + max_pause_seconds(received, now - began)
             if received > LONG_DRAIN_BYTES and self in self._long_drains:
                 self.transport.close()
+
+    def _extend_drain_or_close(self) -> None:
+        seconds_left = self._next_chunk_by - self.loop.time()
+        has_slot = self in self._long_drains or len(self._long_drains) < self._max_connections() * LONG_DRAIN_SHARE
+        if seconds_left > 0 and has_slot:
+            self._long_drains.add(self)
+            self._clear_deadline("drain")
+            self._set_deadline("drain", seconds_left, self._extend_drain_or_close)
+        else:
+            self.transport.close()
 
     def _max_connections(self) -> int:
         return min(max_connections(), self.max_memory_bytes // CONNECTION_BYTES)

@@ -4,8 +4,10 @@ Behind a proxy, a mistake would leak another client's response.
 """
 
 import asyncio
+import gc
 import logging
 import random
+import weakref
 from unittest.mock import patch
 
 import pytest
@@ -182,3 +184,29 @@ async def test_an_idle_connection_is_kept_for_75_seconds(server, monkeypatch):
 
         monkeypatch.setattr(loop, "time", lambda: now() + 70 + 76)
         assert await http.is_closed()
+
+
+@pytest.mark.parametrize(("headers", "status"), [([], 401), ([TOKEN], 202)], ids=["refused", "accepted"])
+async def test_a_closed_connection_is_freed_without_the_garbage_collector(server, headers, status):
+    request = post(PART + PICTURE + END, *headers)
+    connections = weakref.WeakSet()
+    connection_made = LimitedProtocol.connection_made
+
+    def note(protocol, transport):
+        connections.add(protocol)
+        connection_made(protocol, transport)
+
+    async def is_freed():
+        return not connections
+
+    gc.disable()
+    try:
+        with patch.object(LimitedProtocol, "connection_made", note):
+            async with client(server) as http:
+                # A refusal that comes before the body's end makes the server drain the rest.
+                http.writer.write(request if headers else request[:-1])
+                assert (await http.response())[0] == status
+                assert len(connections) == 1
+        await eventually(is_freed, "the connection to be freed")
+    finally:
+        gc.enable()
