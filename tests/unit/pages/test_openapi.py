@@ -34,6 +34,8 @@ async def test_a_lists_parameters_say_what_they_take(world: World) -> None:
         "earlier",
         "only_earlier",
         "public",
+        "private",
+        "hold",
         "former_key",
         "status",
         "limit",
