@@ -181,7 +181,7 @@ def _form_documentation() -> dict[str, Any]:
         "replace": {"type": "boolean", "default": False, "description": REPLACE},
         "uncover": {"type": "boolean", "default": False, "description": UNCOVER},
         "respect_trash": {"type": "boolean", "default": False, "description": RESPECT_TRASH},
-        "original_size": {"type": "string", "description": ORIGINAL_SIZE},
+        "original_size": {"type": "string", "default": "", "description": ORIGINAL_SIZE},
     }
     schema = {"type": "object", "properties": fields, "required": ["image"], "additionalProperties": False}
     kinds = ", ".join(kind.value for kind in Format)

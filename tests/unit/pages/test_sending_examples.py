@@ -8,6 +8,7 @@ import pytest
 
 from common.ports.web_client import Download
 from gateway.state import Gateway
+from tests.support.api.direct_uploads import announcement
 from tests.support.api.gateway import ADMIN, ALICE, PICTURE, World
 from tests.support.by_path.origins import FakeOrigin
 from tests.support.by_path.sources import shop
@@ -113,6 +114,17 @@ async def typed_path(world, path, image_id):
     return path.format(**values)
 
 
+async def with_typed_uploads(world, body):
+    """Returns the body with the ids of direct uploads, which the sender has to type."""
+    content = photo_jpeg(800, 600)
+    pictures = {}
+    for steps in body["pictures"]:
+        announced = await created(world, "/api/v1/uploads", announcement(content))
+        (await world.http.request(**announced["upload"], content=content)).raise_for_status()
+        pictures[steps] = announced["id"]
+    return body | {"pictures": pictures}
+
+
 async def state_of(world, image_id):
     image = (await world.get("/api/v1/images/{}", image_id)).raise_for_status().json()
     return {name: image[name] for name in ("key", "filename", "tags", "trashed", "public_from", "public_until")}
@@ -130,6 +142,10 @@ async def test_an_example_works_and_does_no_harm(world, example):
         made = await world.http.put(path, json={"processing": "flip"}, headers=ALICE | {"Prefer": "wait=20"})
         made.raise_for_status()
     request = {"params": query_of(example.operation, DOCUMENT["components"]["schemas"]), **body_of(example)}
+    if example.operation["operationId"] == "add_without_original":
+        unchanged = await world.http.post(path, headers=ALICE, **request)
+        assert unchanged.status_code == 404, unchanged.text
+        request["json"] = await with_typed_uploads(world, request["json"])
 
     response = await world.http.request(example.method, path, headers=ALICE, **request)
     if response.status_code == 403:
