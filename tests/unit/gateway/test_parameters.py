@@ -57,8 +57,8 @@ async def test_it_says_which_there_are(world: World) -> None:
     response = await world.get("/api/v1/images?page=2")
 
     assert (
-        "cursor, earlier, former_key, key, key_prefix, limit, name, "
-        "only_earlier, order, owner, public, q, sha256, status, tag, "
+        "cursor, earlier, former_key, hold, key, key_prefix, limit, name, "
+        "only_earlier, order, owner, private, public, q, sha256, status, tag, "
         "taken_from, taken_until, trashed" in response.json()["detail"]
     )
 

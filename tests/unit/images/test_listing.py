@@ -282,7 +282,15 @@ async def test_a_page_is_one_read(world: World, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(world.images, "get", not_asked)
 
     assert (await listed(world, limit="10"))[0] == ids[:10]
-    assert reads == [{"wanted": ListFilter(owner="alice"), "before": None, "limit": 11, "before_taken": ""}]
+    assert reads == [
+        {
+            "wanted": ListFilter(owner="alice"),
+            "before": None,
+            "limit": 11,
+            "before_taken": "",
+            "max_renditions": world.settings.max_renditions,
+        }
+    ]
 
 
 async def test_prefix_hash_and_order_filter_a_list_and_belong_to_its_cursor(world: World) -> None:

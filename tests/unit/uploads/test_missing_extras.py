@@ -53,7 +53,7 @@ async def test_a_gateway_needs_no_extra_itself():
 @pytest.mark.parametrize(("content", "extra"), [(samples.WEBM, "video"), (samples.DNG, "raw")], ids=["video", "raw"])
 async def test_a_file_that_a_worker_measures_gets_415_and_is_not_called_damaged(content, extra):
     with pytest.raises(PictureRefused) as raised:
-        measure(Files(BytesIO(content), BytesIO()), "", Limits(), DEFAULT_OPTIONS)
+        measure(Files(BytesIO(content), BytesIO()), "page:1", Limits(), DEFAULT_OPTIONS)
     assert raised.value.failure_code == "missing-extra"
 
     async def reply(_):

@@ -107,7 +107,7 @@ def test_a_worker_names_the_extra_that_it_lacks(content, module, extra, monkeypa
     monkeypatch.setitem(sys.modules, module, None)
 
     with pytest.raises(PictureRefused, match=f"the extra `{extra}`"):
-        measure(Files(BytesIO(content), BytesIO()), "", Limits(), DEFAULT_OPTIONS)
+        measure(Files(BytesIO(content), BytesIO()), "page:1", Limits(), DEFAULT_OPTIONS)
 
 
 def test_second_has_one_canonical_form():
