@@ -75,7 +75,7 @@ async def put_pages(ports: Ports, image: Image, request: PagesRequest) -> Image:
         _check_room_for_hidden_faces(edit, allowed_count)
 
     edit = await edit_image(ports, image.id, decide, quota)
-    # Its worker claims the other pages, and the dispatcher announces those that still wait a moment later.
+    # Only the first job has a turn. Its worker claims a few pages, and wakes other workers for the next ones.
     for job in edit.all_queued[:1]:
         await publish(ports, job, policy.stale_after)
     await notify(ports, image.id)  # gateways remember what a path must hide, and the names may have changed that

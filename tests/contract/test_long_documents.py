@@ -2,12 +2,16 @@
 
 import asyncio
 import random
+from dataclasses import replace
 from datetime import timedelta
 
+import pytest
+
 from common.domain.ids import uuid7
+from common.domain.images.image import Priority
 from common.domain.images.list_filter import ListFilter
 from common.domain.images.omitted_pages import without_further_pages
-from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode
+from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode, Remake
 from common.domain.jobs.job import PAGES_PER_CLAIM
 from tests.support.rows.builders import image_of, job, with_rendition
 from tests.support.rows.image_stores import RESULT
@@ -42,6 +46,47 @@ async def test_pages_are_claimed_in_order_a_few_at_a_time(images):
 
     assert [len(each) for each in claims] == [PAGES_PER_CLAIM, PAGES_PER_CLAIM, 1, 0]
     assert [each.id for claim in claims for each in claim] == [each.id for each in image.renditions]
+
+
+def add_pages(edit):
+    for page in range(1, len(edit.jobs) + 1):
+        new = with_rendition(job(), id=uuid7(), processing=f"page:{page}|flip", asked_by=AskedBy.NAME).rendition
+        edit.add_job(replace(new, image_id=edit.image_id), Priority.NORMAL)
+
+
+def remake_pages(edit):
+    for each in edit.renditions.values():
+        edit.queue(replace(each, remake=Remake(processing=each.processing, priority=Priority.NORMAL)))
+
+
+async def edited_document(images, decide):
+    """Returns the jobs that `decide` queues for a finished document. None has a message yet."""
+    image = await document(images, 2 * PAGES_PER_CLAIM + 1)
+    while claimed := await claim_pages(images):
+        for each in claimed:
+            await images.complete(each.id, each.fence, RESULT)
+    return (await images.edit(image.id, decide, timedelta(0))).all_queued
+
+
+@pytest.mark.parametrize("decide", [add_pages, remake_pages])
+async def test_the_pages_of_an_edit_have_one_turn_that_each_claim_passes_on(images, decide):
+    queued = await edited_document(images, decide)
+    await images.mark_queued(queued[0].id, queued[0].fence, HOUR)
+
+    claimed, offered = [], []
+    while first := await images.claim_next(HOUR):
+        claimed += [first, *await images.claim_others(first, HOUR)]
+        offered.append(await images.offer_next_page(first.image_id, HOUR))
+
+    assert [each and each.id for each in offered] == [queued[PAGES_PER_CLAIM].id, queued[-1].id, None]
+    assert sorted(each.id for each in claimed) == [each.id for each in queued]
+
+
+@pytest.mark.parametrize("decide", [add_pages, remake_pages])
+async def test_the_dispatcher_finds_the_pages_of_an_edit_whose_message_is_lost(images, decide):
+    queued = await edited_document(images, decide)
+
+    assert {each.id for each in await images.take_due(100, HOUR)} == {each.id for each in queued}
 
 
 async def test_racing_workers_make_each_page_once(images):

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
+from uuid import UUID
 
 from sqlalchemy import bindparam, case, delete, insert, update
 
@@ -65,16 +66,17 @@ class EditWriter:
         """Removes, changes and adds in this order, because an image never has two rows with the same processing."""
         yield from self._removals(edit)
 
-        queued_ids = {job.id for job in edit.all_queued}
+        costs = _costs_of_queued(edit)
         for job in edit.jobs.values():
             old = edit.before.get(job.id)
-            if old is None and job.id in queued_ids:
+            if old is None and job.id in costs:
                 [row] = new_rendition_rows(self._db, [job], edit.upload.own_version, due_in)
-                yield self._adding_job, row
+                yield self._adding_job, row | costs[job.id]
             elif old is None:
                 yield self._adding, _columns(job) | NO_JOB | {"by_source": False, "reserved_bytes": 0, "cost": 0}
-            elif job.id in queued_ids:
-                yield self._queueing, _changes(old, job) | self._scheduling(job, edit.upload.own_version, due_in)
+            elif job.id in costs:
+                scheduling = self._scheduling(job, edit.upload.own_version, due_in)
+                yield self._queueing, _changes(old, job) | scheduling | costs[job.id]
             elif job is not old:
                 yield self._change(old, job)
 
@@ -105,14 +107,11 @@ class EditWriter:
             yield self._pinning, {"image_id": edit.image_id}
 
     def _scheduling(self, job: Job, image_version: int, due_in: timedelta) -> dict[str, Any]:
-        """Returns the parameters that give a queued job its place in the scheduler."""
-        [cost] = turn_costs([job])
+        """Returns the parameters that give a queued job its place in the scheduler, except its costs."""
         return scheduling_columns(job) | {
             "due_in": self._db.due_in(due_in),
             "of_lane": lane_name(job.lane),
             "image_version": image_version,
-            "cost": cost,
-            "turn_cost": cost,
         }
 
     def _change(self, old: Job, new: Job) -> Write:
@@ -123,6 +122,21 @@ class EditWriter:
         if old.state and not new.state:
             return self._changing, changes | NO_JOB
         return self._changing, changes
+
+
+def _costs_of_queued(edit: ImageEdit) -> dict[UUID, dict[str, int | None]]:
+    """Returns each queued job's `cost` and `turn_cost`, by its id. Without a `turn_cost`, a job gets no turn.
+
+    Of a document's jobs only the first gets one, as in an upload. Workers pass it on: see jobs/documents.py.
+    """
+    queued = edit.all_queued
+    is_document = (edit.upload.pages or 1) > 1
+    groups = [queued] if is_document else [[job] for job in queued]
+    return {
+        job.id: {"cost": cost, "turn_cost": cost if job is group[0] else None}
+        for group in groups
+        for job, cost in zip(group, turn_costs(group), strict=True)
+    }
 
 
 def _changes(old: Job, new: Job) -> dict[str, Any]:

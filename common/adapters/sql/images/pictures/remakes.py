@@ -51,7 +51,8 @@ class RemakeStore(SlottedStore):
     ) -> ImageEdit | None:
         """Locks the image's renditions, lets `decide` change them, and stores them with events and retired results.
 
-        The `queued` job gets a turn, and is due after `due_in`. A copy stays pinned. Returns None if the image is gone.
+        Queued jobs are due after `due_in`, and get turns: of a document, only the first does. A copy stays pinned.
+        Returns None if the image is gone.
         A `deleted` rendition counts for no limit, and is due after DELETION_GRACE.
         Raises QuotaExceeded if `more_bytes` would take the owner over `quota`, also among concurrent calls.
         `decide` may run in another thread, and more than once. If it raises an error, nothing changes.
