@@ -36,7 +36,7 @@ async def existing_images(client: AsyncClient, image_ids: Iterable[str]) -> dict
 
 
 async def check_keeps_hidden(client: AsyncClient, image: Image, name: str, steps: str) -> None:
-    """Raises Closed if the steps lack a redaction that the image's rendition `name` has, or waits for."""
+    """Checks that the steps keep each redaction that the rendition `name` has, or waits for. Raises Closed."""
     rendition = image["renditions"].get(name)
     if not rendition or not PARTS.intersection(rendition["hides"]):
         return

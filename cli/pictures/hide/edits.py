@@ -19,7 +19,7 @@ Edit = StepEdit | FileEdit
 
 
 def check_keeps_pages(image: Image, edit: Edit) -> None:
-    """Raises RequestFailed unless the redacted picture has as many pages as the image."""
+    """Checks that the redacted picture has as many pages as the image. Raises RequestFailed."""
     if image["pages"] is None and image["content_type"] == Format.TIFF:
         raise RequestFailed(
             "The service hasn't counted this TIFF's pages yet, so the copy could lose some. Nothing was changed. "

@@ -54,7 +54,7 @@ def pages_for(
 
 
 def check_stands_for_no_pages(name: str, names: Mapping[str, str], pages: int | None) -> None:
-    """Raises InvalidParameter if a single picture would take the name that stands for all of the image's pages."""
+    """Checks that a single picture doesn't take a name that stands for all pages. Raises InvalidParameter."""
     if len(pages_of(name, names)) == (pages or 1):
         raise InvalidParameter(
             "processing", f"{name} stands for a picture of each page; add page:all to the steps, or choose another name"
@@ -78,7 +78,7 @@ def name_taken(name: str, other: str) -> InvalidParameter:
 
 
 def check_page_count(count: int, max_pages: int) -> None:
-    """Raises TooManyRenditions if an image can't have so many pages, over all of its names."""
+    """Checks that an image may have so many pages, over all of its names. Raises TooManyRenditions."""
     if count > max_pages:
         raise TooManyRenditions(
             f"The pages in all of an image's renditions are limited to {max_pages} (MAX_PAGES), "

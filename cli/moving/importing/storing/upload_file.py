@@ -38,7 +38,7 @@ async def _size_to_keep(entry: Entry, file: Path) -> Size | None:
 
 
 def raise_for_closed_file(error: Refused) -> None:
-    """Raises Removed if the service has refused a file because its owner or an admin had removed it."""
+    """Turns the refusal of a closed or hidden file into Removed, so that the import skips that file."""
     if error.slug == "trashed-file":
         raise Removed(
             "This file was trashed or closed to strangers. Restore its image, or add --include-closed."
