@@ -10,10 +10,13 @@ from datetime import datetime
 
 # In characters. Even with four bytes for each, all of them together fit into the reply to a render call.
 LONGEST_TITLE = 500
+LONGEST_HEADLINE = 500
 LONGEST_CAPTION = 5000
 LONGEST_CREATOR = 1000
 LONGEST_CREDIT = 1000
 LONGEST_COPYRIGHT = 2000
+LONGEST_PLACE = 500
+LONGEST_CAMERA = 200
 LONGEST_KEYWORD = 200
 MAX_KEYWORDS = 300
 MAX_KEYWORD_CHARACTERS = 5000
@@ -23,6 +26,18 @@ _NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufeff\ufffe\uff
 _TAKEN_AT = re.compile(r"\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d([+-]\d\d:\d\d)?)?", re.ASCII)
 
 
+@dataclass(frozen=True, slots=True)
+class Position:
+    """Where a picture was taken, in degrees. South and west are negative."""
+
+    latitude: float
+    longitude: float
+
+    @property
+    def is_on_earth(self) -> bool:
+        return abs(self.latitude) <= 90 and abs(self.longitude) <= 180
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Embedded:
     """A field is empty if the file lacks it.
@@ -30,30 +45,41 @@ class Embedded:
     Attributes:
         creator: The names of the people who made the picture, with "; " between them.
         credit: The credit line, which usually names an agency.
+        place: The words for a location, city, state and country, with ", " between them.
+        camera: Its maker and model.
+        position: It is only read with READ_POSITION.
         taken_at: The camera's local time, as `2024-05-01T14:03:22+02:00`. It ends early if the file lacks the offset or
             the time. Such texts sort by local time.
     """
 
     title: str = ""
+    headline: str = ""
     caption: str = ""
     keywords: tuple[str, ...] = ()
     creator: str = ""
     credit: str = ""
     copyright: str = ""
+    place: str = ""
+    camera: str = ""
+    position: Position | None = None
     taken_at: str = ""
 
     def tidied(self) -> Embedded:
-        """Returns the facts within their limits, and without an impossible date.
+        """Returns the facts within their limits, and without an impossible date or position.
 
         No text has a control character then, except for line breaks. A keyword has none of those either.
         """
         return Embedded(
             title=tidy(self.title, LONGEST_TITLE),
+            headline=tidy(self.headline, LONGEST_HEADLINE),
             caption=tidy(self.caption, LONGEST_CAPTION),
             keywords=_tidy_keywords(self.keywords),
             creator=tidy(self.creator, LONGEST_CREATOR),
             credit=tidy(self.credit, LONGEST_CREDIT),
             copyright=tidy(self.copyright, LONGEST_COPYRIGHT),
+            place=tidy(self.place, LONGEST_PLACE),
+            camera=tidy(self.camera, LONGEST_CAMERA),
+            position=self.position if self.position and self.position.is_on_earth else None,
             taken_at=self.taken_at if is_taken_at(self.taken_at) else "",
         )
 
