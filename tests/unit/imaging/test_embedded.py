@@ -143,7 +143,7 @@ def test_damaged_exif_needs_reading_whenever_a_worker_would_find_something():
             content[start + chance.randrange(100)] = chance.randrange(256)
         content = bytes(content)
         if not inspect(content, LIMITS).has_metadata:
-            assert Metadata.read(content, Format.JPEG).embedded() == Embedded()
+            assert Metadata.read(content, Format.JPEG).embedded(with_position=False) == Embedded()
 
 
 def test_the_gateway_sees_every_place_that_a_worker_reads():
@@ -158,8 +158,8 @@ def test_a_png_has_plain_texts():
 
 def test_a_raw_file_that_is_built_like_a_tiff_is_read():
     content = saved("TIFF", tiffinfo={270: "A lake"})
-    assert Metadata.read(content, Format.RAW).embedded() == Embedded(caption="A lake")
-    assert Metadata.read(b"FUJIFILMCCD-RAW" + content, Format.RAW).embedded() == Embedded()
+    assert Metadata.read(content, Format.RAW).embedded(with_position=False) == Embedded(caption="A lake")
+    assert Metadata.read(b"FUJIFILMCCD-RAW" + content, Format.RAW).embedded(with_position=False) == Embedded()
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,7 @@ class Metadata:
             licensor_urls=self._values(Field.LICENSOR_URLS),
         )
 
-    def embedded(self) -> Embedded:
+    def embedded(self, *, with_position: bool) -> Embedded:
         found = Embedded(
             title=self._first(Field.TITLE) or self._first(Field.HEADLINE),
             caption=self._first(Field.CAPTION),
