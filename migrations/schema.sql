@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0080, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0081, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -278,6 +278,11 @@ CREATE TABLE images (
     hold boolean DEFAULT false NOT NULL,
     retention_from timestamp with time zone,
     retention_skipped_version integer,
+    embedded_words text,
+    camera text,
+    latitude double precision,
+    longitude double precision,
+    read_thoroughness smallint,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone),

@@ -1,30 +1,55 @@
-"""Converts an image's embedded facts to their two columns, and back.
+"""Converts an image's embedded facts to their columns, and back.
 
-`embedded` has the texts with tabs between them, and the keywords last. It isn't JSON, so that a search can read it as
-it is: no text has a tab, and no searched word has one. `taken_at` sorts by code point.
+`embedded` has five texts with tabs between them, and the keywords last. Earlier releases read it so. `embedded_words`
+has the other texts that are searched, in the same way. They aren't JSON, so that a search can read them as they are: no
+text has a tab, and no searched word has one. `taken_at` sorts by code point.
 """
 
 from itertools import zip_longest
 
 from common.adapters.sql.columns import Row
-from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
+from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded, Position
 
 _TEXTS = ("title", "caption", "creator", "credit", "copyright")
+_WORDS = ("headline", "place")
 
 
-def embedded_columns(embedded: Embedded | None) -> dict[str, str | None]:
-    if embedded is None:
-        return {"embedded": None, "taken_at": None}
-    texts = [getattr(embedded, name) for name in _TEXTS]
-    joined = "\t".join([*texts, *embedded.keywords])
-    return {"embedded": joined.rstrip("\t"), "taken_at": embedded.taken_at or None}
+def embedded_columns(embedded: Embedded | None) -> dict[str, str | float | None]:
+    facts = embedded or NOTHING_EMBEDDED
+    return {
+        "embedded": None if embedded is None else _joined(facts, _TEXTS, *facts.keywords),
+        "embedded_words": _joined(facts, _WORDS) or None,
+        "camera": facts.camera or None,
+        "taken_at": facts.taken_at or None,
+        **position_columns(facts.position),
+    }
+
+
+def position_columns(position: Position | None) -> dict[str, float | None]:
+    return {
+        "latitude": position.latitude if position else None,
+        "longitude": position.longitude if position else None,
+    }
 
 
 def to_embedded(row: Row) -> Embedded | None:
     if row["embedded"] is None:
         return None
-    if not row["embedded"] and row["taken_at"] is None:
-        return NOTHING_EMBEDDED
     parts = row["embedded"].split("\t")
-    texts = dict(zip_longest(_TEXTS, parts[: len(_TEXTS)], fillvalue=""))
-    return Embedded(**texts, keywords=tuple(parts[len(_TEXTS) :]), taken_at=row["taken_at"] or "")
+    return Embedded(
+        **_named(_TEXTS, parts),
+        **_named(_WORDS, (row["embedded_words"] or "").split("\t")),
+        keywords=tuple(parts[len(_TEXTS) :]),
+        camera=row["camera"] or "",
+        position=None if row["latitude"] is None else Position(row["latitude"], row["longitude"]),
+        taken_at=row["taken_at"] or "",
+    )
+
+
+def _joined(facts: Embedded, names: tuple[str, ...], *further: str) -> str:
+    texts = [getattr(facts, name) for name in names]
+    return "\t".join([*texts, *further]).rstrip("\t")
+
+
+def _named(names: tuple[str, ...], parts: list[str]) -> dict[str, str]:
+    return dict(zip_longest(names, parts[: len(names)], fillvalue=""))

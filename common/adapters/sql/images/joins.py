@@ -14,7 +14,7 @@ _R = RENDITIONS.c
 _OTHER = RENDITIONS.alias("other")
 _SHARED_NAMES = {column.name: f"{column.name}_of_image" for column in IMAGES.c if column.name in _R}
 # These can take 100 kilobytes, so only one of an image's joined rows has them.
-LONG_COLUMNS = ("names", "followers", "tags", "metadata_json", "embedded")
+LONG_COLUMNS = ("names", "followers", "tags", "metadata_json", "embedded", "embedded_words")
 _ZERO = literal_column("0", Integer)
 _ONE = literal_column("1", Integer)
 

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from uuid import UUID
 
-from sqlalchemy import BigInteger, Column, SmallInteger, Table, Text, literal_column, text
+from sqlalchemy import BigInteger, Column, Double, SmallInteger, Table, Text, literal_column, text
 from sqlmodel import Field, SQLModel
 
 from common.adapters.sql.columns import EXACT_DECIMAL, UtcDateTime
@@ -107,7 +107,12 @@ class ImageRow(SQLModel, table=True):
     # What the file says about itself. `embedded` is null until that was read, and embedded_columns.py has its form.
     # From `read_due_at` on, a worker should read the file.
     embedded: str | None = Field(sa_type=Text)
+    embedded_words: str | None = Field(sa_type=Text)
+    camera: str | None = Field(sa_type=Text)
+    latitude: float | None = Field(sa_type=Double)
+    longitude: float | None = Field(sa_type=Double)
     taken_at: str | None = Field(sa_type=Text)
+    read_thoroughness: int | None = Field(sa_type=SmallInteger)
     read_due_at: datetime | None = Field(sa_type=UtcDateTime)
 
     # A copy of a source's file. With `by_source`, it counts for no quota. A retired copy has no validator.
