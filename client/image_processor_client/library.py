@@ -35,6 +35,9 @@ class Library:
         hold: bool | None = None,
         taken_from: date | str | None = None,
         taken_until: date | str | None = None,
+        keyword: str | None = None,
+        credit: str | None = None,
+        creator: str | None = None,
     ) -> AsyncGenerator[Image]:
         """Iterates over your images, by default the newest first.
 
@@ -56,6 +59,7 @@ class Library:
             private: True lists only private images, and False only the others.
             hold: True lists only the images that are on hold, and False only the others.
             taken_from, taken_until: The first and the last day on which the photos were taken.
+            keyword, credit, creator: A whole keyword, credit or name in `embedded`, in upper or lower case.
         """
         parameters = request_fields(
             status=status or None,
@@ -75,6 +79,9 @@ class Library:
             hold=hold,
             taken_from=json_value(taken_from),
             taken_until=json_value(taken_until),
+            keyword=keyword,
+            credit=credit,
+            creator=creator,
         )
         async with aclosing(self._service.items(IMAGES, {"limit": 100, **parameters})) as images:
             async for image in images:

@@ -276,6 +276,10 @@ export interface Filter {
   private?: boolean
   status?: Status
   owner?: string
+  /** A whole keyword, credit or name in `embedded`, in upper or lower case. */
+  keyword?: string
+  credit?: string
+  creator?: string
   /** The first and the last day on which the photos were taken, as in `2024-05-31`. */
   takenFrom?: string
   takenUntil?: string

@@ -13,6 +13,7 @@ from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 
 from common.domain.accounts.principal import Principal
 from common.domain.confirmed_reads import confirmed_reads
+from common.domain.images.fact_filter import checked_facts
 from common.domain.images.label_checks import (
     LONGEST_KEY,
     LONGEST_SEARCH,
@@ -65,6 +66,9 @@ class ArchiveRequest(BaseModel):
     key_prefix: str = _optional(max_length=LONGEST_KEY)
     sha256: str = _optional(pattern=r"^[0-9a-fA-F]{64}$")
     q: str = Field("", max_length=LONGEST_SEARCH)
+    keyword: str = _optional()
+    credit: str = _optional()
+    creator: str = _optional()
     trashed: bool = False
     public: bool = _optional(description="only the images that are public now, or only the others")
     earlier: bool = _optional(
@@ -147,6 +151,7 @@ async def _selection(gateway: Gateway, caller: Principal, body: ArchiveRequest) 
         key_prefix=checked_key(body.key_prefix, "key_prefix"),
         sha256=body.sha256 and body.sha256.lower(),
         words=checked_words(body.q),
+        facts=checked_facts(keyword=body.keyword, credit=body.credit, creator=body.creator),
         trashed=body.trashed,
         public=body.public,
         earlier=body.trashed or bool(body.sha256) if body.earlier is None else body.earlier,

@@ -1,6 +1,7 @@
 // The address of an opened picture is `#ID`, and that of its playground is `#ID/playground?steps=…`.
 // A source's copy gets another id when its file changes, so its address also has `key=…`.
 
+import { FACT_LABELS } from "./facts.js"
 import { isDay } from "./taken.js"
 
 /** @type {Map<string, string>} */
@@ -34,22 +35,25 @@ export function addressOf(id, steps) {
   return `#${id}${steps === null ? "" : "/playground"}${query && `?${query}`}`
 }
 
-/** @typedef {{ text: string, tags: string[], only: string, owner: string, taken: import("./taken.js").Period }} Choices What narrows the list, besides its folder. */
+/** @typedef {{ text: string, tags: string[], only: string, owner: string, taken: import("./taken.js").Period, facts: import("./facts.js").Facts }} Choices What narrows the list, besides its folder. */
 
 /** @returns {Choices} */
 export function addressedChoices() {
   const query = new URLSearchParams(location.search)
   const only = ["failed", "earlier", "public", "not-public"].find((each) => each === query.get("only")) ?? ""
   const [from, until] = ["taken_from", "taken_until"].map((name) => query.getAll(name).find(isDay) ?? "")
-  return { text: query.get("q") ?? "", tags: query.getAll("tag").filter(Boolean), only, owner: query.get("owner") ?? "", taken: { from, until } }
+  const facts = Object.fromEntries([...query].filter(([name, text]) => Object.hasOwn(FACT_LABELS, name) && text.trim()))
+  return { text: query.get("q") ?? "", tags: query.getAll("tag").filter(Boolean), only, owner: query.get("owner") ?? "", taken: { from, until }, facts }
 }
 
 /**
  * Puts them into the address, without a new step in the history.
  * @param {Choices} choices
  */
-export function addressChoices({ text, tags, only, owner, taken }) {
+export function addressChoices({ text, tags, only, owner, taken, facts }) {
   const query = new URLSearchParams(location.search)
+  for (const name of Object.keys(FACT_LABELS)) query.delete(name)
+  for (const [name, value] of Object.entries(facts)) query.set(name, value)
   for (const [name, values] of Object.entries({ q: [text], tag: tags, only: [only], owner: [owner], taken_from: [taken.from], taken_until: [taken.until] })) {
     query.delete(name)
     for (const value of values.filter(Boolean)) query.append(name, value)

@@ -1,7 +1,8 @@
-// What the opened picture's file says about itself. A keyword, a name or the day lists the pictures that share it.
+// What the opened picture's file says about itself. A keyword, a name, the credit or the day lists the pictures that share it.
 
 import { edit, image, onShow, save } from "./detail-state.js"
 import { button, find, make, refill } from "./dom.js"
+import { factsOf } from "./facts.js"
 import { searchAll } from "./filter.js"
 import { user } from "./session.js"
 import { altOf } from "./snippets.js"
@@ -14,11 +15,8 @@ const section = /** @type {HTMLElement} */ (find("embedded"))
 const alt = /** @type {HTMLTextAreaElement} */ (find("detail-alt"))
 const useCaption = /** @type {HTMLElement} */ (find("use-caption"))
 
-/** @type {(text: string) => string} */
-const asPhrase = (text) => (/\s/.test(text) && !/["“”„«»]/.test(text) ? `"${text}"` : text)
-
-/** @type {(text: string, choices?: Partial<import("./address.js").Choices>) => HTMLElement} */
-function searchButton(text, choices = { text: asPhrase(text) }) {
+/** @type {(text: string, choices: Partial<import("./address.js").Choices>) => HTMLElement} */
+function searchButton(text, choices) {
   const search = () => {
     dialog.close()
     searchAll(choices)
@@ -29,17 +27,26 @@ function searchButton(text, choices = { text: asPhrase(text) }) {
 /** @type {(time: string) => HTMLElement} */
 const dayButton = (time) => searchButton(timeInWords(time), { taken: { from: dayOf(time), until: dayOf(time) } })
 
+/** @type {(degrees: number, positive: string, negative: string) => string} */
+const inDegrees = (degrees, positive, negative) => `${Math.abs(degrees).toFixed(5)}° ${degrees < 0 ? negative : positive}`
+
 /** @type {(embedded: import("./client/index.js").Embedded) => HTMLElement[]} */
-function rowsOf({ title, caption, creator, credit, copyright, taken_at: time, keywords = [] }) {
-  const names = creator?.split("; ") ?? []
+function rowsOf(embedded) {
+  const { title, headline, caption, copyright, place, position, camera, taken_at: time } = embedded
+  /** @type {(name: import("./facts.js").Fact) => HTMLElement[]} */
+  const buttons = (name) => factsOf(embedded)[name].map((text) => searchButton(text, { facts: { [name]: text } }))
   const parts = {
     Title: [title],
+    Headline: [headline],
     Caption: [caption],
-    By: names.map((name) => searchButton(name)),
-    Credit: [credit && searchButton(credit)],
+    By: buttons("creator"),
+    Credit: buttons("credit"),
     Copyright: [copyright],
     Taken: [time && dayButton(time)],
-    Keywords: keywords.map((keyword) => searchButton(keyword)),
+    Place: [place],
+    Position: [position && `${inDegrees(position.latitude, "N", "S")}, ${inDegrees(position.longitude, "E", "W")}`],
+    Camera: [camera],
+    Keywords: buttons("keyword"),
   }
   const known = Object.entries(parts).filter(([, values]) => values.some(Boolean))
   return known.flatMap(([name, values]) => [make("dt", {}, name), make("dd", { dir: "auto" }, ...values)])

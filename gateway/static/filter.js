@@ -4,6 +4,7 @@ import { askForAccount } from "./accounts.js"
 import { addressChoices, addressedChoices } from "./address.js"
 import { IMAGES, service } from "./api.js"
 import { button, find, icon, make, refill, say, sayError, settled } from "./dom.js"
+import { FACT_LABELS, hasFacts } from "./facts.js"
 import { chooseAccount, chosenAccount, goTo, isInTrash, openFolder, watchFolders } from "./folders.js"
 import { labelOf, learnNames } from "./names.js"
 import { throttled } from "./pacing.js"
@@ -18,6 +19,7 @@ const chosen = new Set()
 // "failed", "earlier", "public", "not-public" or "".
 let only = ""
 let taken = ANY_TIME
+let facts = {}
 let hasDates = false
 let hasVersions = false
 let counts = new Map()
@@ -35,11 +37,11 @@ const searched = () => find("search").value.replace(/\p{Cc}/gu, " ").trim().norm
 export function filter() {
   const folder = openFolder()
   const meant = meanings(searched())
-  return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], owner: chosenAccount(), taken, meant, order: find("order").value }
+  return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], owner: chosenAccount(), taken, facts, meant, order: find("order").value }
 }
 
 // Whether the list may lack pictures of the open folder. The chosen account doesn't count, because the folder is that account's.
-export const isFiltered = () => Boolean(searched() || only || chosen.size || isLimited(taken))
+export const isFiltered = () => Boolean(searched() || only || chosen.size || isLimited(taken) || hasFacts(facts))
 
 // Searches for what was just typed, without waiting for a pause.
 export const searchNow = onTyping.flush
@@ -51,6 +53,7 @@ function choose(choices) {
   const owner = user().isAdmin ? (choices.owner ?? chosenAccount()) : ""
   chooseAccount(owner)
   taken = choices.taken ?? ANY_TIME
+  facts = choices.facts ?? {}
   chosen.clear()
   for (const tag of choices.tags ?? []) chosen.add(tag)
   if (owner) learnNames([owner]).then(showTags)
@@ -71,7 +74,7 @@ function sayIfCut() {
 export function watchFilter(changed) {
   onChange = () => {
     const owner = chosenAccount()
-    addressChoices({ text: searched(), tags: [...chosen], only, owner, taken })
+    addressChoices({ text: searched(), tags: [...chosen], only, owner, taken, facts })
     if (owner !== countedOwner) recount()
     sayIfCut()
     showTags()
@@ -146,10 +149,11 @@ export function showTags() {
   }
   const tags = [...new Set([...counts.keys(), ...chosen])]
   // With another filter, a click shows fewer pictures than the service has counted.
-  const countOf = (tag) => (!searched() && !only && !isLimited(taken) && chosenAccount() === countedOwner && [...chosen].every((each) => each === tag) && counts.get(tag)) || ""
+  const countOf = (tag) => (!searched() && !only && !isLimited(taken) && !hasFacts(facts) && chosenAccount() === countedOwner && [...chosen].every((each) => each === tag) && counts.get(tag)) || ""
   // While every picture is public, these two filters would tell nothing.
   const offersPublic = notPublic || only === "public" || only === "not-public"
   const chips = [
+    ...Object.keys(facts).map(factChip),
     user().isAdmin && accountChip(),
     periodChip(),
     (failed || only === "failed") && chip("warning", "Failed", failed, only === "failed", toggle("failed")),
@@ -172,6 +176,11 @@ function accountChip() {
   const element = owner ? chip("pictures", labelOf(owner), "", true, () => chooseAccount("")) : button("One account …", ask, { "data-name": "One account" })
   element.id = "account-chip"
   return element
+}
+
+function factChip(name) {
+  const { [name]: text, ...others } = facts
+  return chip("tag", `${FACT_LABELS[name]}: ${text}`, "", true, () => (facts = others))
 }
 
 function periodChip() {

@@ -1,6 +1,7 @@
 // Finds the pictures that a filter means. A search text may be words or an id, so this merges two of the API's lists.
 
 import { IMAGES } from "./api.js"
+import { factsOf, hasFacts } from "./facts.js"
 import { isLimited, takenAt, wasTakenIn } from "./taken.js"
 import { isEarlier, isReplacing, note } from "./versions.js"
 import { isPublic } from "./window.js"
@@ -45,12 +46,15 @@ export function foldersOf(keys, folder) {
 }
 
 // Whether a filter lists a file that was refused ("failed") or skipped. The service doesn't know it, so it can't be asked.
-export const matchesFile = ({ name, folder }, state, { only, tags, taken, meant: [{ words = [] }] }) =>
-  (!only || only === state) && !tags.length && !isLimited(taken) && words.every((word) => folded(folder + name).includes(folded(word)))
+export const matchesFile = ({ name, folder }, state, { only, tags, taken, facts, meant: [{ words = [] }] }) =>
+  (!only || only === state) && !tags.length && !isLimited(taken) && !hasFacts(facts) && words.every((word) => folded(folder + name).includes(folded(word)))
+
+const hasFact = ({ embedded }, [name, text]) => factsOf(embedded ?? {})[name].some((each) => isSameTag(each, text))
 
 // Whether a picture matches all of a filter but its words. `filter`: see filter.js.
-export function matches(image, { folder, only, tags, owner, taken, meant }) {
+export function matches(image, { folder, only, tags, owner, taken, facts, meant }) {
   if (!wasTakenIn(image, taken)) return false
+  if (!Object.entries(facts).every((fact) => hasFact(image, fact))) return false
   const has = (tag) => image.tags?.some((each) => isSameTag(each, tag))
   const key = only === "earlier" ? image.former_key : image.key
   const isBelow = (prefix) => !prefix || key?.startsWith(prefix)
@@ -107,13 +111,13 @@ export class Search {
   }
 
   async #read(list) {
-    const { folder, only, tags, owner, taken, order } = this.filter
+    const { folder, only, tags, owner, taken, facts, order } = this.filter
     const { words, id } = list.meaning
     const q = words && queryOf(words)
     const status = only === "failed" ? only : null
     const kind = { status, trashed: only === "trash" || null, only_earlier: only === "earlier" || null, public: PUBLIC[only] }
     const days = { taken_from: taken.from || null, taken_until: taken.until || null }
-    const query = { limit: PAGE, order, ...kind, ...days, q, tag: tags, key_prefix: folder || null, owner: owner || null, cursor: list.cursor }
+    const query = { limit: PAGE, order, ...kind, ...days, ...facts, q, tag: tags, key_prefix: folder || null, owner: owner || null, cursor: list.cursor }
     const { items, next_cursor } = id ? await this.#readOne(id) : await this.#client.read(IMAGES, { query, signal: this.#signal })
     items.forEach(note)
     Object.assign(list, { items, cursor: next_cursor, isRead: !next_cursor })

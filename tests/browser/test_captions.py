@@ -11,10 +11,10 @@ from tests.support.files.credited_files import saved, xmp
 from tests.support.polling import wait_until
 
 
-def photo(stack, name, *, taken="", caption="", by="", keywords=(), **form):
+def photo(stack, name, *, taken="", caption="", by="", credit="", keywords=(), **form):
     items = "".join(f"<r:li>{escape(each)}</r:li>" for each in keywords)
     fields = f"<d:description>{escape(caption)}</d:description><d:creator>{escape(by)}</d:creator>"
-    date = f'xmlns:p="http://ns.adobe.com/photoshop/1.0/" p:DateCreated="{taken}"'
+    date = f'xmlns:p="http://ns.adobe.com/photoshop/1.0/" p:DateCreated="{taken}" p:Credit="{credit}"'
     content = saved("JPEG", xmp=xmp(f"{fields}<d:subject><r:Bag>{items}</r:Bag></d:subject>", date))
     return stored(stack, name, content=content, **form)
 
@@ -46,6 +46,47 @@ def test_a_keyword_a_name_and_the_day_become_searches_and_markup_stays_text(page
         expect(page.locator("#detail")).to_be_hidden()
         expect(names(page)).to_have_text(found)
         names(page).filter(has_text="boat.jpg").click()
+
+
+def test_a_click_lists_only_the_photos_with_that_fact_until_its_filter_is_removed(page, stack):
+    photo(stack, "boat.jpg", by="Bo Ek; Ann Lee", credit="AP", keywords=("R&D #1",))
+    photo(stack, "crane.jpg", by="ann lee", credit="ap", keywords=("r&d #1",))
+    photo(stack, "japan.jpg", caption="Ann Lee in Japan, R&D #1", by="Ann Leeds", keywords=("AP",))
+    visit(page, stack.url)
+
+    for label, text in (("Keyword", "R&D #1"), ("By", "Ann Lee"), ("Credit", "AP")):
+        names(page).filter(has_text="boat.jpg").click()
+        page.locator("#embedded").get_by_role("button", name=text, exact=True).click()
+        expect(page.get_by_role("button", name=f"{label}: {text}", pressed=True)).to_be_visible()
+        expect(names(page)).to_have_text(["crane.jpg", "boat.jpg"])
+
+    visit(page, page.url)
+    expect(names(page)).to_have_text(["crane.jpg", "boat.jpg"])
+    photo(stack, "other.jpg", credit="APA")
+    photo(stack, "later.jpg", credit="AP")
+    expect(names(page)).to_have_text(["later.jpg", "crane.jpg", "boat.jpg"])
+    assert_accessible(page)
+
+    page.get_by_role("button", name="Credit: AP").click()
+    expect(names(page)).to_have_count(5)
+    assert "credit" not in page.url
+
+
+def test_an_opened_picture_shows_its_headline_place_position_and_camera(page, stack):
+    image = photo(stack, "boat.jpg")
+    position = {"latitude": -33.8568, "longitude": 0}
+    facts = {"headline": MARKUP, "place": "Bergen, Norway", "position": position, "camera": "Canon EOS R5"}
+
+    def with_facts(route):
+        response = route.fetch()
+        route.fulfill(response=response, json=response.json() | {"embedded": facts})
+
+    page.route(f"**/api/v1/images/{image['id']}", with_facts)
+    section = opened(page, stack, image).locator("#embedded")
+
+    expect(section.locator("dt")).to_have_text(["Headline", "Place", "Position", "Camera"])
+    expect(section.locator("dd")).to_have_text([MARKUP, "Bergen, Norway", "33.85680° S, 0.00000° E", "Canon EOS R5"])
+    expect(section.locator("img, a")).to_have_count(0)
 
 
 def test_the_caption_becomes_the_alt_text_only_when_asked(page, stack):

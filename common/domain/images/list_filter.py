@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import date
 
+from common.domain.images.fact_filter import FactFilter
 from common.domain.images.rendition import ImageStatus
 
 # See `Catalog.page`.
@@ -45,6 +46,7 @@ class ListFilter:
     public: bool | None = field(default=None, repr=False)
     private: bool | None = field(default=None, repr=False)
     hold: bool | None = field(default=None, repr=False)
+    facts: Sequence[FactFilter] = field(default=(), repr=False)  # each image matches all of them
     taken_from: date | None = field(default=None, repr=False)  # both days count, and undated images are left out
     taken_until: date | None = field(default=None, repr=False)
     by_taken: bool = field(default=False, repr=False)  # the latest first, and then the undated ones, the newest first

@@ -9,6 +9,7 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, BeforeValidator
 
 from common.domain.accounts.principal import Role
+from common.domain.images.fact_filter import checked_facts
 from common.domain.images.label_checks import (
     LONGEST_KEY,
     LONGEST_SEARCH,
@@ -62,6 +63,11 @@ WORDS = (
     "or a text in `embedded`. Words in quotes must follow each other"
 )
 Search = Annotated[str, Query(max_length=LONGEST_SEARCH, description=WORDS)]
+Keyword = Annotated[str | None, Query(description="only images with this whole keyword in `embedded`, in any case")]
+Credit = Annotated[str | None, Query(description="only images with this whole `embedded.credit`, in any case")]
+Creator = Annotated[
+    str | None, Query(description="only images with this whole name in `embedded.creator`, in any case")
+]
 Trashed = Annotated[bool, Query(description="`true` lists only the images in the trash")]
 Earlier = Annotated[bool, Query(description="`false` leaves out the earlier versions of replaced images")]
 OnlyEarlier = Annotated[
@@ -169,6 +175,9 @@ async def list_page(
     hold: Hold = None,
     taken_from: TakenFrom = None,
     taken_until: TakenUntil = None,
+    keyword: Keyword = None,
+    credit: Credit = None,
+    creator: Creator = None,
 ) -> Response:
     """Your images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
@@ -190,6 +199,7 @@ async def list_page(
         key_prefix=key_prefix,
         sha256=sha256,
         words=words,
+        facts=checked_facts(keyword=keyword, credit=credit, creator=creator),
         trashed=trashed,
         earlier=earlier,
         only_earlier=only_earlier,
@@ -210,6 +220,7 @@ async def list_page(
         query.append(f"hold={hold}")
     if wanted.by_taken or taken_from or taken_until:
         query.append(f"taken {order} {taken_from} {taken_until}")
+    query += [f"{each.fact}={each.text!r}" for each in wanted.facts]
     after, after_taken = (None, "") if cursor is None else image_in(cursor, *query)
     async with gateway.limits.searches.slot(caller.payer):
         page = await list_images(

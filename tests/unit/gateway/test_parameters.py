@@ -57,7 +57,7 @@ async def test_it_says_which_there_are(world: World) -> None:
     response = await world.get("/api/v1/images?page=2")
 
     assert (
-        "cursor, earlier, former_key, hold, key, key_prefix, limit, name, "
+        "creator, credit, cursor, earlier, former_key, hold, key, key_prefix, keyword, limit, name, "
         "only_earlier, order, owner, private, public, q, sha256, status, tag, "
         "taken_from, taken_until, trashed" in response.json()["detail"]
     )

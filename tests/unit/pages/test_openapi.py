@@ -27,6 +27,9 @@ async def test_a_lists_parameters_say_what_they_take(world: World) -> None:
     asked = asked_of(await operation(world, IMAGES))
 
     assert {name for name, parameter in asked.items() if parameter["in"] == "query"} == {
+        "keyword",
+        "credit",
+        "creator",
         "taken_from",
         "taken_until",
         "q",

@@ -20,6 +20,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_en
 from common.adapters.sql.connections.postgres_connections import Connector
 from common.adapters.sql.connections.postgres_url import read_url
 from common.adapters.sql.connections.sqlite_files import check_version
+from common.adapters.sql.images.embedded_columns import stored_has_fact
 from common.domain.images.label_checks import compared_name
 from common.domain.images.search_text import searched_form
 from common.errors import Unavailable, WrongConfiguration
@@ -126,6 +127,7 @@ def connect_sqlite(path: str, time_limit_seconds: float) -> sqlite3.Connection:
 def configure_sqlite(connection: Any) -> None:
     # SQLite's own `upper` only knows the letters of ASCII.
     connection.create_function("compared_name", 1, compared_name, deterministic=True)
+    connection.create_function("has_fact", 3, stored_has_fact, deterministic=True)
     connection.create_function("searched_form", 1, searched_form, deterministic=True)
     cursor = connection.cursor()
     # FULL: a commit has reached the disk when it returns. WAL alone would write it later.

@@ -9,8 +9,11 @@ from itertools import zip_longest
 
 from common.adapters.sql.columns import Row
 from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded, Position
+from common.domain.images.fact_filter import Fact, FactFilter
 
 _TEXTS = ("title", "caption", "creator", "credit", "copyright")
+# Places in `embedded` count from 1, as in SQL.
+FIRST_KEYWORD = len(_TEXTS) + 1
 _WORDS = ("headline", "place")
 
 
@@ -30,6 +33,20 @@ def position_columns(position: Position | None) -> dict[str, float | None]:
         "latitude": position.latitude if position else None,
         "longitude": position.longitude if position else None,
     }
+
+
+def place_of(name: str) -> int:
+    return _TEXTS.index(name) + 1
+
+
+def stored_has_fact(embedded: str | None, fact: str, text: str) -> bool:
+    """`FactFilter.matches` for the column `embedded`. SQLite calls it, because its SQL can't split a text."""
+    parts = (embedded or "").split("\t")
+    named = dict(zip(_TEXTS, parts, strict=False))
+    facts = Embedded(
+        creator=named.get("creator", ""), credit=named.get("credit", ""), keywords=tuple(parts[len(_TEXTS) :])
+    )
+    return FactFilter(Fact(fact), text).matches(facts)
 
 
 def to_embedded(row: Row) -> Embedded | None:

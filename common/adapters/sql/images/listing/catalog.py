@@ -22,6 +22,7 @@ from common.adapters.sql.images.conversions import rows_by_image, to_image, to_j
 from common.adapters.sql.images.joins import select_images, select_jobs
 from common.adapters.sql.images.joint_status import joint_status_is
 from common.adapters.sql.images.listing.backlog_images import BACKLOG_STATUSES, next_candidates
+from common.adapters.sql.images.listing.facts import has_fact
 from common.adapters.sql.images.listing.folders import (
     Matches,
     bytes_under,
@@ -336,8 +337,8 @@ class Catalog(SlottedStore):
         return await self._find_by_id_or_tag(connection, narrowed)
 
     async def _narrow_by_text(self, connection: AsyncConnection, search: _Search) -> _Search:
-        """Names the candidates for a search by name or words, if the text index can."""
-        has_text = search.wanted.name or search.wanted.words
+        """Names the candidates for a search by name, words or facts, if the text index can."""
+        has_text = search.wanted.name or search.wanted.words or search.wanted.facts
         if not (has_text and search.is_broad):
             return search
         is_candidate = await self._index.narrow(connection, search.wanted, self._in_order(search), search.paging)
@@ -410,6 +411,7 @@ def _plain_conditions(wanted: ListFilter, *, is_postgres: bool) -> list[ColumnEl
         conditions.append(name_contains(wanted.name, is_postgres=is_postgres))
     if wanted.words:
         conditions.append(has_words(wanted.words, is_postgres=is_postgres))
+    conditions += [has_fact(each, is_postgres=is_postgres) for each in wanted.facts]
     if wanted.hold is not None:
         conditions.append(unindexed(_C.hold if wanted.hold else ~_C.hold))
     if wanted.private is not None:

@@ -1,7 +1,7 @@
 """Narrows a search by text to candidates, with an index of trigrams (runs of three characters).
 
 The index covers `image_texts.forms`, the normalized texts of each image. A *candidate* is an image whose `forms`
-contain the searched text. The exact conditions in search.py then decide which candidates match.
+contain the searched text. The exact conditions in search.py and facts.py then decide which candidates match.
 
 The index returns all candidates, unsorted. A *scan* reads images in the page's order and stops at a full page, so it is
 faster for a common word. To choose between them, `narrow` first samples the images that a scan would begin with:
@@ -39,6 +39,7 @@ from sqlalchemy import (
 from sqlalchemy.dialects.postgresql import ARRAY
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.images.listing.facts import fact_parts
 from common.adapters.sql.images.listing.paging import Paging, written_out
 from common.adapters.sql.images.listing.rare_images import is_among
 from common.adapters.sql.images.listing.search_forms import has_parts, required_parts
@@ -57,9 +58,10 @@ MAX_CANDIDATES = 5000
 _TEXT = TEXTS.c
 _SQLITE_INDEX = table("image_trigrams", column("rowid"), column("image_trigrams")).c
 # pg_trgm skips what the locale doesn't take for a letter. A locale that has no capital for é only knows ASCII.
+# It pads each word with spaces, so two letters after a tab have a trigram too.
 _PATTERN_ON_POSTGRES = text(r"""
-    SELECT CASE WHEN upper(chr(233)) = chr(233) THEN '[A-Z0-9]{3}' ELSE '[^\W_]{3}' END FROM pg_index
-    WHERE indexrelid = to_regclass('image_trigrams') AND indisvalid""")
+    SELECT CASE WHEN upper(chr(233)) = chr(233) THEN '[\tA-Z0-9][A-Z0-9]{2}' ELSE '(\t|[^\W_])[^\W_]{2}' END
+    FROM pg_index WHERE indexrelid = to_regclass('image_trigrams') AND indisvalid""")
 _PATTERN_ON_SQLITE = text("SELECT '...' FROM sqlite_master WHERE name = 'image_trigrams'")
 
 
@@ -99,7 +101,7 @@ class SearchIndex:
 
         `in_order` selects the images that a scan reads.
         """
-        parts = required_parts(wanted.words, wanted.name)
+        parts = required_parts(wanted.words, wanted.name) + fact_parts(wanted.facts)
         pattern = await self._stored_trigrams(connection) if parts else None
         if pattern is None:
             return None
