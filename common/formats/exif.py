@@ -22,9 +22,10 @@ One JPEG segment holds no more.
 """
 
 PREFIX = b"Exif\0\0"
-# Tags. PHOTO_DIRECTORY and _INTEROPERABILITY lead to directories of their own.
+# Tags. PHOTO_DIRECTORY, GPS_DIRECTORY and _INTEROPERABILITY lead to directories of their own.
 _ORIENTATION = 0x0112
 PHOTO_DIRECTORY = 0x8769
+GPS_DIRECTORY = 0x8825
 _COLOUR_SPACE = 0xA001
 _INTEROPERABILITY = 0xA005
 _INDEX = 1
@@ -38,6 +39,8 @@ class TextTag(IntEnum):
     """The texts in the first directory that a render process reads."""
 
     DESCRIPTION = 270
+    MAKER = 271
+    MODEL = 272
     ARTIST = 315
     COPYRIGHT = 33432
     WINDOWS_TITLE = 0x9C9B
@@ -75,11 +78,11 @@ def is_adobe_rgb(exif: bytes) -> bool:
 
 
 def has_texts(exif: bytes) -> bool:
-    """Returns whether the EXIF has a `TextTag` or the time when the photo was taken. It reads no text."""
+    """Returns whether the EXIF has a `TextTag`, a position, or the time when the photo was taken. It reads no text."""
     with suppress(UnsupportedMedia):
         tiff = _tiff(exif)
         directory = Directory(tiff)
-        if any(tag in directory for tag in TextTag):
+        if any(tag in directory for tag in (*TextTag, GPS_DIRECTORY, TIME_TAKEN)):
             return True
         return TIME_TAKEN in Directory(tiff, directory.number(PHOTO_DIRECTORY))
     return False

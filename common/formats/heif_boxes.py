@@ -14,6 +14,7 @@ file, such as a picture, a tile or the EXIF data. These boxes describe the items
 Sources: ISO/IEC 14496-12, 8.11; ISO/IEC 23008-12, 6.5 (properties).
 """
 
+import struct
 from collections.abc import Iterator
 
 from common.formats.header import Extent, FileBytes
@@ -49,7 +50,7 @@ class Span:
 
     def versioned(self) -> tuple[int, int]:
         """Returns the version and the flags that many boxes begin with."""
-        return self.number(1), self.number(3)
+        return divmod(self.number(4), 1 << 24)
 
     def boxes(self) -> Iterator[tuple[bytes, Span]]:
         """Yields the name and the contents of each box. A box of length 0 reaches to the end."""
@@ -177,4 +178,4 @@ def references(iref: Span) -> Iterator[tuple[bytes, int, tuple[int, ...]]]:
         item = entry.number(id_bytes)
         count = entry.number(2)
         entry.spend(count)
-        yield name, item, tuple(entry.number(id_bytes) for _ in range(count))
+        yield name, item, struct.unpack(f">{count}{'I' if version else 'H'}", entry.take(count * id_bytes))

@@ -8,15 +8,17 @@ Sources: XMP, part 3, chapter 1; PNG, 11.3; RFC 9649, 2.7; ISO/IEC 23008-12, ann
 
 import zlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
+from itertools import accumulate
 from typing import NamedTuple
 
 from common.errors import UnsupportedMedia
 from common.formats import Format, jxl
 from common.formats.exif import PREFIX, has_texts
-from common.formats.header import FileBytes
-from common.formats.heif_boxes import Span, inside_meta, item_extents, kinds
+from common.formats.header import Extent, FileBytes
+from common.formats.heif_boxes import Span, inside_meta, item_extents, kinds, references
 from common.formats.jpeg import SCAN, find_marker
 from common.formats.tiff_directory import Directory
 
@@ -32,7 +34,7 @@ _PHOTOSHOP_TAG = 34377
 
 
 class BlockKind(Enum):
-    """What a block contains. The last four are a PNG's plain texts. If blocks disagree, the earlier kind counts."""
+    """What a block contains. The last four are a PNG's plain texts."""
 
     XMP = auto()
     IPTC = auto()
@@ -73,19 +75,57 @@ def has_metadata(file: FileBytes) -> bool:
     return block is not None
 
 
-_JPEG_STARTS = {PREFIX: BlockKind.EXIF, XMP_IN_JPEG: BlockKind.XMP, b"Photoshop 3.0\0": BlockKind.IPTC}
+_PHOTOSHOP_IN_JPEG = b"Photoshop 3.0\0"
+_MORE_XMP_IN_JPEG = b"http://ns.adobe.com/xmp/extension/\0"
+# Each part of that begins with the digest and the length of the whole, and then its own offset in four bytes.
+_MORE_XMP_HEADER_BYTES = 40
+# Android's cameras keep megabytes of depth maps and further pictures there, and no texts.
+_ANDROID_NAMESPACE = b"http://ns.google.com/photos/"
+_FIRST_NAMESPACES_BYTES = 512
+_APP1 = 0xE1
+_APP13 = 0xED
 
 
 def _of_jpeg(file: FileBytes) -> Iterator[Block]:
+    """A segment holds 64 KiB, so Photoshop's resources and the extension of XMP may be spread over many."""
+    resources: list[Extent] = []
+    more_xmp: list[Extent] = []
+    for body, end in _jpeg_segments(file):
+        head = file.content[body : min(end, body + len(_MORE_XMP_IN_JPEG))]
+        if head.startswith(_MORE_XMP_IN_JPEG):
+            more_xmp.append((body + len(_MORE_XMP_IN_JPEG) + _MORE_XMP_HEADER_BYTES, end))
+        elif head.startswith(PREFIX):
+            yield Block(BlockKind.EXIF, partial(_between, file, body + len(PREFIX), end))
+        elif head.startswith(XMP_IN_JPEG):
+            yield Block(BlockKind.XMP, partial(_between, file, body + len(XMP_IN_JPEG), end))
+        elif head.startswith(_PHOTOSHOP_IN_JPEG):
+            resources.append((body + len(_PHOTOSHOP_IN_JPEG), end))
+    if resources:
+        yield Block(BlockKind.IPTC, partial(_joined, file, resources))
+    if more_xmp and _ANDROID_NAMESPACE not in _between(file, more_xmp[0][0], more_xmp[0][0] + _FIRST_NAMESPACES_BYTES):
+        yield Block(BlockKind.XMP, partial(_more_xmp, file, more_xmp))
+
+
+def _jpeg_segments(file: FileBytes) -> Iterator[Extent]:
+    """Yields the contents of the segments that can have metadata, up to the pixels or to a damaged segment."""
     at = 2
-    while (marker := find_marker(file.content, at)) and marker[0] != SCAN:
-        (length,) = file.unpack(">H", marker[1])
-        body = marker[1] + 2
-        at = marker[1] + length
-        head = file.content[body : min(at, body + len(XMP_IN_JPEG))]
-        for start, kind in _JPEG_STARTS.items():
-            if head.startswith(start):
-                yield Block(kind, partial(_between, file, body + len(start), at))
+    with suppress(UnsupportedMedia):
+        while (marker := find_marker(file.content, at)) and marker[0] != SCAN:
+            (length,) = file.unpack(">H", marker[1])
+            at = marker[1] + length
+            if marker[0] in (_APP1, _APP13):
+                yield marker[1] + 2, at
+
+
+def _more_xmp(file: FileBytes, parts: list[Extent]) -> bytes:
+    return _joined(file, sorted(parts, key=lambda part: _between(file, part[0] - 4, part[0])))
+
+
+def _joined(file: FileBytes, parts: list[Extent]) -> bytes:
+    """Returns the parts that begin within the limit of a block."""
+    lengths_before = accumulate((max(0, end - start) for start, end in parts), initial=0)
+    kept = (part for part, before in zip(parts, lengths_before, strict=False) if before < _LONGEST_BLOCK_BYTES)
+    return b"".join(_between(file, *part) for part in kept)
 
 
 _PNG_TEXTS = {
@@ -174,12 +214,23 @@ def _of_heif(file: FileBytes) -> Iterator[Block]:
     boxes = inside_meta(Span(file, 0, file.size))
     if b"iloc" not in boxes or b"iinf" not in boxes:
         return
-    items = [(item, kind) for item, kind in kinds(boxes[b"iinf"]) if kind in (b"Exif", b"mime")]
+    foreign = _about_other_pictures(boxes)
+    items = [(item, kind) for item, kind in kinds(boxes[b"iinf"]) if kind in (b"Exif", b"mime") and item not in foreign]
     extents = dict(item_extents(boxes[b"iloc"], boxes.get(b"idat"))) if items else {}
     for item, kind in items:
         parts = extents.get(item, ())
         if sum(abs(end - start) for start, end in parts) <= _LONGEST_BLOCK_BYTES:
             yield _in_box(file, parts, is_exif=kind == b"Exif")
+
+
+def _about_other_pictures(boxes: dict[bytes, Span]) -> set[int]:
+    """Returns the items that describe only other pictures than the primary one, such as a portrait's masks."""
+    if b"iref" not in boxes:
+        return set()
+    version, _ = boxes[b"pitm"].versioned()
+    primary = boxes[b"pitm"].number(4 if version else 2)
+    described = [(item, pictures) for kind, item, pictures in references(boxes[b"iref"]) if kind == b"cdsc"]
+    return {item for item, _ in described} - {item for item, pictures in described if primary in pictures}
 
 
 def _of_jxl(file: FileBytes) -> Iterator[Block]:

@@ -86,7 +86,7 @@ class Directory:
         if tag not in self._entries:
             return b""
         kind, count, _ = self._field(tag)
-        value_bytes = struct.calcsize(_LAYOUTS.get(kind, "B"))
+        value_bytes = _VALUE_BYTES[kind] if kind in _LAYOUTS else 1
         at = self._values_at(tag, value_bytes)
         return self._data.content[at : at + min(count * value_bytes, max_count)]
 

@@ -89,7 +89,9 @@ NOTHING_EMBEDDED = Embedded()
 
 def tidy(text: str, longest: int | None = None) -> str:
     """Returns a file's text without control characters. Cameras fill unused fields with spaces or zeros."""
-    return _NO_TEXT.sub(" ", _LINE_BREAK.sub("\n", text)).strip()[:longest].rstrip()
+    if not text.isprintable():
+        text = _NO_TEXT.sub(" ", _LINE_BREAK.sub("\n", text))
+    return text.strip()[:longest].rstrip()
 
 
 def is_taken_at(text: str) -> bool:

@@ -45,10 +45,10 @@ IPTC = {
 }
 EXIF = {"caption": "EXIF:ImageDescription", "creator": "EXIF:Artist", "copyright": "EXIF:Copyright"}
 DISAGREEING = {
-    "title": "IPTC:Headline",
-    "caption": "XMP:Description",
+    "headline": "IPTC:Headline",
+    "caption": "EXIF:ImageDescription",
     "keywords": "XMP:Subject",
-    "creator": "IPTC:By-line",
+    "creator": "EXIF:Artist",
     "copyright": "EXIF:Copyright",
 }
 DATE_CREATED = 'xmlns:p="http://ns.adobe.com/photoshop/1.0/" p:DateCreated="{}"'
@@ -193,13 +193,16 @@ def test_the_longest_facts_are_cut_and_fit_into_every_message():
     text = "😀" * 6000
     keywords = "".join(f"<r:li>{chr(0x1F300 + number)}{text[:16]}</r:li>" for number in range(400))
     fields = "".join(f"<d:{name}>{text}</d:{name}>" for name in ("title", "description", "creator", "rights"))
-    credit = f'xmlns:p="http://ns.adobe.com/photoshop/1.0/" p:Credit="{text}"'
-    content = saved("WEBP", xmp=xmp(f"{fields}<d:subject><r:Bag>{keywords}</r:Bag></d:subject>", credit))
+    others = " ".join(f'{name}="{text}"' for name in ("p:Credit", "p:Headline", "p:City", "t:Model"))
+    namespaces = 'xmlns:p="http://ns.adobe.com/photoshop/1.0/" xmlns:t="http://ns.adobe.com/tiff/1.0/"'
+    content = saved(
+        "WEBP", xmp=xmp(f"{fields}<d:subject><r:Bag>{keywords}</r:Bag></d:subject>", f"{namespaces} {others}")
+    )
 
     rendered = render(Files(io.BytesIO(content), io.BytesIO()), "flip", LIMITS, RenderOptions(reads_embedded=True))
 
-    lengths = [len(value) for value in asdict(rendered.embedded).values()]
-    assert lengths == [500, 5000, 294, 1000, 1000, 2000, 0]
+    lengths = [len(value) for value in asdict(rendered.embedded).values() if value]
+    assert lengths == [500, 500, 5000, 294, 1000, 1000, 2000, 500, 200]
     line = json.dumps(asdict(rendered)).encode()
     assert len(line) < RESPONSE_BYTES
     assert parse_response(line) == rendered

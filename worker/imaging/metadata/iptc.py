@@ -1,12 +1,12 @@
 """Reads the IPTC's older format, which is a list of numbered datasets.
 
-Source: IPTC IIM 4.2, chapters 5 and 6.
+Source: IPTC IIM 4.2, chapters 5 and 6; Photoshop File Formats, Image Resource Blocks.
 """
 
+import hashlib
 import re
 import struct
 from collections import defaultdict
-from itertools import chain, repeat
 
 from worker.imaging.metadata.texts import Field, Texts, text_of
 
@@ -15,6 +15,10 @@ _FIELDS = {
     (2, 5): Field.TITLE,
     (2, 25): Field.KEYWORDS,
     (2, 80): Field.AUTHORS,
+    (2, 90): Field.CITY,
+    (2, 92): Field.LOCATION,
+    (2, 95): Field.STATE,
+    (2, 101): Field.COUNTRY,
     (2, 105): Field.HEADLINE,
     (2, 110): Field.CREDIT_LINE,
     (2, 116): Field.NOTICE,
@@ -25,48 +29,47 @@ _TIME = (2, 60)
 _CHARACTER_SET = (1, 90)
 _UTF8 = b"\x1b%G"
 _MAX_DATASETS = 10_000
-_ALSO_IN_EXIF = Field.AUTHORS, Field.NOTICE, Field.CAPTION
-# The shortest limit is a name's 32 bytes, and a cut may take a character and a space more.
-_SHORTEST_CUT = 28
+# Each of Photoshop's resources begins with its number and the length of its name.
+_IPTC_RESOURCE = re.compile(rb"8BIM\x04\x04(.)", re.DOTALL)
+_DIGEST_RESOURCE = re.compile(rb"8BIM\x04\x25(.)", re.DOTALL)
+_DIGEST_BYTES = 16
+# A time must have a zone here, so programs write zeros for one that they don't know, as they do for the time itself.
+_UNKNOWN = re.compile(r"^00:?00:?00.*|[+-]00:?00$")
 
 
-def in_iptc(iptc: bytes) -> Texts:
+def in_iptc(block: bytes) -> Texts:
     """Also takes Photoshop's resources, of which IPTC is one."""
+    is_bare = block.startswith(b"\x1c")
+    iptc = block if is_bare else _resource(block, _IPTC_RESOURCE)
     datasets = _datasets(iptc)
-    # Programs cut a text at the dataset's number of bytes.
-    may_be_cut = _UTF8 in datasets[_CHARACTER_SET]
-    texts = {field: [text_of(raw, may_be_cut=may_be_cut) for raw in datasets[tag]] for tag, field in _FIELDS.items()}
-    texts[Field.TAKEN] = ["T".join(text_of(raw) for raw in datasets[_DAY][:1] + datasets[_TIME][:1])]
+    is_utf8 = _UTF8 in datasets[_CHARACTER_SET]
+    texts = {
+        field: [text_of(raw, is_utf8=is_utf8) for raw in datasets[tag]]
+        for tag, field in _FIELDS.items()
+        if tag in datasets
+    }
+    if days := datasets[_DAY]:
+        time = text_of(b"".join(datasets[_TIME][:1]))
+        texts[Field.TAKEN] = [f"{text_of(days[0])}T{_UNKNOWN.sub('', time)}"]
+    # A TIFF fills the block up with zeros.
+    forms = {iptc, iptc.rstrip(b"\0")} - {b""}
+    texts[Field.ACTUAL_DIGEST] = [hashlib.md5(form, usedforsecurity=False).hexdigest() for form in forms]
+    if not is_bare:
+        texts[Field.NOTED_DIGEST] = [_resource(block, _DIGEST_RESOURCE)[:_DIGEST_BYTES].hex()]
     return texts
 
 
-def mended(iptc: Texts, exif: Texts) -> Texts:
-    """Takes EXIF's text wherever IPTC has only a damaged copy of it."""
-    return iptc | {
-        field: [
-            other if _is_damaged_copy(text, other) else text
-            for text, other in zip(iptc[field], chain(exif[field], repeat("")), strict=False)
-        ]
-        for field in _ALSO_IN_EXIF
-    }
-
-
-def _is_damaged_copy(text: str, other: str) -> bool:
-    """IPTC limits each text's length. It seldom names its encoding, so only its ASCII characters are certain."""
-    if text.isascii() or other.isascii():
-        return len(text) >= _SHORTEST_CUT and other.strip().startswith(text)
-    return _ascii_of(other).startswith(_ascii_of(text))
-
-
-def _ascii_of(text: str) -> bytes:
-    return text.encode("ascii", "ignore").strip()
+def _resource(resources: bytes, start: re.Pattern[bytes]) -> bytes:
+    found = start.search(resources)
+    if found is None:
+        return b""
+    # Its name, filled up to an even length, and its size come first.
+    at = found.end() + (found[1][0] | 1) + 4
+    return resources[at : at + int.from_bytes(resources[at - 4 : at])]
 
 
 def _datasets(iptc: bytes) -> dict[tuple[int, int], list[bytes]]:
     at = 0
-    if not iptc.startswith(b"\x1c") and (resource := re.search(rb"8BIM\x04\x04(.)", iptc, re.DOTALL)):
-        # Its name, filled up to an even length, and its size come first.
-        at = resource.end() + (resource[1][0] | 1) + 4
     found: dict[tuple[int, int], list[bytes]] = defaultdict(list)
     for _ in range(_MAX_DATASETS):
         if not iptc.startswith(b"\x1c", at) or at + 5 > len(iptc):
