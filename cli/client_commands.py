@@ -280,7 +280,7 @@ key and tags. Your CSV's
     If `export` wrote SOURCE, its images get their keys, file names, tags, metadata, focus and windows back. Stored
     images whose labels differ are named, and --replace restores the labels of those that have a key.
 
-    SOURCE may also be Cloudinary's export, as JSON or, with --cloudinary, as CSV. Its public pictures are imported, \
+    SOURCE may also be Cloudinary's export, as JSON or, with --cloudinary, as CSV. Its pictures are imported, \
 and their
     public ids become the image keys.
 

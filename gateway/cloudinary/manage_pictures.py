@@ -17,6 +17,7 @@ from uuid import UUID
 
 from common.domain.accounts.payer import Payer
 from common.domain.accounts.principal import Principal
+from common.domain.images.access_control import ACCESS_CONTROL
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
 from common.domain.images.key_state import Superseded
@@ -41,7 +42,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.runtime.overlap import overlap
-from gateway.cloudinary.access_control import ACCESS_CONTROL, read_window
+from gateway.cloudinary.access_control import read_window
 from gateway.cloudinary.fields import MAX_PUBLIC_ID_LENGTH, Fields, build_public_id, without_dot_folder
 from gateway.cloudinary.signatures import check_login, check_signature
 from gateway.cloudinary.upload_options import SIGNED_NAMES

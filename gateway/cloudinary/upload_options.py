@@ -10,12 +10,13 @@ import string
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from common.domain.images.access_control import ACCESS_CONTROL
 from common.domain.images.filenames import safe_name
 from common.domain.images.label_checks import checked_tags
 from common.domain.images.window import Window
 from common.domain.sources.cloudinary import Cloud, UploadPreset
 from common.errors import BadRequest, InvalidParameter
-from gateway.cloudinary.access_control import ACCESS_CONTROL, read_window
+from gateway.cloudinary.access_control import read_window
 from gateway.cloudinary.fields import Fields, build_public_id, parse_context
 from gateway.cloudinary.signatures import check_signature
 

@@ -19,6 +19,7 @@ from typing import NamedTuple, Protocol, cast
 from uuid import UUID
 
 from common.domain.accounts.payer import Payer
+from common.domain.images.access_control import ACCESS_CONTROL
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.key_state import Awaits, Holds
 from common.domain.images.labels import Labels
@@ -42,7 +43,6 @@ from common.formats import Format, opt_ins_of
 from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import Client, ReceivedFile, WorkLimits
-from gateway.cloudinary.access_control import ACCESS_CONTROL
 from gateway.cloudinary.anonymous_limits import AnonymousLimits
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures, uncovering_refusal

@@ -5,11 +5,10 @@ from typing import Annotated
 
 from pydantic import BeforeValidator, WithJsonSchema
 
-from common.domain.images.label_checks import TIME_RULE
-from common.domain.images.window import Window
+from common.domain.images.protecting_fields import CLOSING_FIELDS, standard_name
+from common.domain.times import TIME_RULE
 from common.errors import InvalidParameter
 
-CLOSING_FIELDS = (*Window._fields, "private")
 PUBLIC_FROM = "its links and paths work only from this time on; RFC 3339 with a zone"
 PUBLIC_UNTIL = "its links and paths stop working at this time; RFC 3339 with a zone"
 PRIVATE = "true: only a login and a private link show it; false: not so, whatever it replaces or PRIVATE_UPLOADS says"
@@ -36,5 +35,5 @@ def refuse_closing(field_names: Iterable[str], advice: str) -> None:
     Call it wherever unknown fields are ignored. The sender would otherwise take a public image for a closed one.
     """
     for name in field_names:
-        if name in CLOSING_FIELDS:
-            raise InvalidParameter(name, f"can't be set here. {advice}")
+        if (field := standard_name(name)) in CLOSING_FIELDS:
+            raise InvalidParameter(field, f"can't be set here. {advice}")

@@ -94,13 +94,14 @@ async def test_users_and_wrong_parameters_are_refused(world):
         "actor=%00",
         "target=%00",
         "since=2027",
+        "since=2027-01-02T09:00-17:00",
         "cursor=a",
         "since=2027-01-02T00:00Z&until=2027-01-01T00:00Z",
     ):
         assert slug(await world.http.get(f"{AUDIT}?{query}", headers=ADMIN)) == (422, "validation"), query
     for time in ("yesterday", "2027", "2027-01-31+15:00"):
         assert (
-            "such as 2027-01-31T14:00Z"
+            "such as 2030-01-31T17:00:00Z"
             in (await world.http.get(f"{AUDIT}?since={time}", headers=ADMIN)).json()["detail"]
         )
 

@@ -109,6 +109,20 @@ def test_cloudinary_export_brings_only_its_public_pictures(collection, shop):
     assert shop.asked == ["/cat.jpg"]
 
 
+def test_a_picture_that_needs_a_token_at_cloudinary_is_private_and_stays_so(collection, shop):
+    asset = {"public_id": "cat", "secure_url": f"{shop.url}/cat.jpg", "resource_type": "image", "type": "upload"}
+    collection.write({"export.json": json.dumps([asset | {"access_control": [{"access_type": "token"}]}]).encode()})
+    assert "1 private image" in collection.run("export.json")
+
+    shop.picture = DOG
+    collection.write({"export.json": json.dumps([asset | {"access_control": [{"access_type": "anonymous"}]}]).encode()})
+    assert "1 replaced" in collection.run("export.json", "--replace")
+
+    row = collection.rows()["cat"]
+    image = collection.stack.http.get(f"/api/v1/images/{row['id']}", headers=collection.stack.as_user()).json()
+    assert (image["private"], row["link"]) == (True, "")
+
+
 def test_pdfs_are_imported_only_on_request(collection):
     collection.write({"in/a.pdf": coloured_pdf("red", "blue"), "in/b.jpg": coloured_pdf("red")})
 

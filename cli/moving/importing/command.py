@@ -9,7 +9,7 @@ import typer
 
 from cli.api.api_client import Login
 from cli.api.session import EXIT_STOPPED, check_steps, exit_if_incomplete, logged_in, own_account
-from cli.messages import RequestFailed, WrongUsage, printable
+from cli.messages import RequestFailed, WrongUsage, counted, printable
 from cli.moving.importing.entry import ImportSource
 from cli.moving.importing.exports.manifest import MANIFEST, NEVER_FINISHED, Exported
 from cli.moving.importing.importer import Importer
@@ -60,6 +60,8 @@ async def run_import(
                     is_done = await finishes(importer.run(report), stop)
                 except* (ImageProcessorError, OSError) as group:
                     raise RequestFailed(f"{group.exceptions[0]} Then run the same command again to go on.") from None
+    if report.private_count:
+        typer.echo(f"The report has no link for {counted(report.private_count, 'private image')}.")
     if report.counts["there already"] and (options.renditions or options.tags):
         typer.echo(
             "--tag, --processing and --rendition don't change images that were there already. "

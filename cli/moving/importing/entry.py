@@ -29,7 +29,7 @@ class Entry:
         hiding: For an exported original, what its image hid.
         size: For an exported original, the size that its image was measured with.
         window: When the picture may be public, as an export or a list says.
-        private: Whether the image was private, if an export says so. With None, the service decides.
+        private: Whether the image is private, if its export says so. With None, the service decides.
         hold: The exported image was held.
         results: For an exported image without its original, its pictures. `address` is then their folder.
         version: The file's version, if the list names one, as Cloudinary's export does.

@@ -153,7 +153,9 @@ class Importer:
 
         if image["status"] != "completed":
             image = await self._client.wait(image["id"], WAIT_SECONDS)
-        outcome = FileOutcome(status, candidate.key, image["id"], warning=warning)
+        outcome = FileOutcome(
+            status, candidate.key, image["id"], warning=warning, is_private=bool(image.get("private"))
+        )
         try:
             has_exported_pictures = entry.results and image.get("original_deleted_at")
             if entry.hiding.hides and not has_exported_pictures:

@@ -3,8 +3,7 @@
 import shlex
 import sys
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime
 from enum import StrEnum
 from functools import partial
 from pathlib import Path
@@ -18,6 +17,7 @@ from cli.messages import WrongUsage, counted
 from common.domain.accounts.principal import COMMAND, is_subject
 from common.domain.images.rendition import FailureCode
 from common.domain.jobs.job_selection import JobSelection
+from common.domain.times import parsed_time
 
 if TYPE_CHECKING:
     from common.config.settings import Settings
@@ -43,12 +43,10 @@ def parse_account(text: str) -> str:
 
 
 def parse_time(text: str) -> datetime:
-    """Parses an ISO 8601 time into UTC. A time without a zone is refused, because it could select the wrong jobs."""
-    with suppress(ValueError, OverflowError):
-        time = datetime.fromisoformat(text)
-        if time.tzinfo:
-            return time.astimezone(UTC)
-    raise typer.BadParameter("must be a time with its zone, such as 2027-01-31T14:00Z or 2027-01-31T15:00+01:00")
+    try:
+        return parsed_time(text)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
 
 
 OWNER = typer.Option(parser=parse_account, metavar="ACCOUNT", help="only this account's jobs")

@@ -10,10 +10,10 @@ import json
 import re
 import unicodedata
 from collections.abc import Iterable
-from datetime import UTC, datetime
 from typing import Any
 
 from common.domain.images.window import Window
+from common.domain.times import checked_time
 from common.errors import InvalidParameter
 
 MAX_TAGS = 20
@@ -34,18 +34,6 @@ _TAG_RULE = f"a tag must have 1 to {LONGEST_TAG} characters, and no control char
 # Control characters, and halves of surrogate pairs, which JSON can spell and UTF-8 can't.
 _FORBIDDEN_CHARACTER = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _OBJECT_RULE = 'must be a JSON object, such as {"product": 4711}'
-# RFC 3339. The seconds and the offset's colon may be missing. A badly encoded + arrives as a space.
-_TIME = re.compile(
-    r"(?P<local>\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,20})?)?)"
-    r"(?:Z|(?P<sign> ?[+-]| )(?P<offset>\d\d:?[0-5]\d))",
-    re.ASCII | re.IGNORECASE,
-)
-# Every time in these years can be written in any zone, and as seconds since 1970.
-_YEARS = range(1971, 9999)
-TIME_RULE = (
-    f"must be a time with its zone, in the years {_YEARS[0]} to {_YEARS[-1]}, "
-    "such as 2030-01-31T17:00:00Z or 2030-01-31T18:00:00+01:00"
-)
 
 
 def folded(text: str) -> str:
@@ -101,24 +89,6 @@ def checked_window(public_from: str | None, public_until: str | None) -> Window:
     window = Window(checked_time(public_from, "public_from"), checked_time(public_until, "public_until"))
     check_window(window)
     return window
-
-
-def checked_time(text: str | None, field: str) -> datetime | None:
-    """Reads a time with its zone, and returns it in UTC. `field` is its name in an error."""
-    if text is None:
-        return None
-    match = _TIME.fullmatch(text.strip())
-    if not match:
-        raise InvalidParameter(field, TIME_RULE)
-
-    sign = (match["sign"] or "").strip() or "+"
-    try:
-        time = datetime.fromisoformat(match["local"] + sign + (match["offset"] or "00:00")).astimezone(UTC)
-    except ValueError, OverflowError:
-        raise InvalidParameter(field, TIME_RULE) from None
-    if time.year not in _YEARS:
-        raise InvalidParameter(field, TIME_RULE)
-    return time
 
 
 def checked_words(search: str) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field
 
 from common.domain.images.filenames import safe_name
+from common.domain.images.protecting_fields import CLOSING_FIELDS
 from common.resources import ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, has_body
@@ -18,7 +19,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import ImageRequest, read_json
 from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import KeyHeader, body_in_time, note_if_client_left
-from gateway.requests.windows import CLOSING_FIELDS, refuse_closing
+from gateway.requests.windows import refuse_closing
 from gateway.responses.reading import json_response
 from gateway.responses.uploads import abridged_if_large, respond_after_wait, respond_at_once
 from gateway.responses.waiting import will_wait

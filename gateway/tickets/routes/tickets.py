@@ -16,6 +16,7 @@ from common.domain.accounts.payer import Payer
 from common.domain.accounts.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.image import Image
+from common.domain.images.protecting_fields import CLOSING_FIELDS
 from common.domain.steps.arguments import MAX_SIDE
 from common.errors import ImageNotFound, Unavailable
 from common.formats import opt_ins_of
@@ -27,7 +28,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import OptionsRequest, read_json
 from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import FIELDS, KeyHeader, received_form
-from gateway.requests.windows import CLOSING_FIELDS, refuse_closing
+from gateway.requests.windows import refuse_closing
 from gateway.responses.reading import NO_STORE, add_read, image_resource, json_response
 from gateway.responses.waiting import awaited
 from gateway.state import MAX_HELD_RENDITIONS, Gateway, InGateway

@@ -4,6 +4,7 @@ import csv
 import io
 import json
 import random
+from datetime import UTC, datetime
 
 import pytest
 
@@ -15,6 +16,8 @@ from cli.moving.importing.lists.url_lists import read_list
 from common.domain.images.label_checks import checked_metadata, checked_tags
 
 FILES = "http://127.0.0.1:1/demo/image/upload/v17"
+ANONYMOUS = {"access_type": "anonymous"}
+TOKEN = {"access_type": "token"}
 
 
 def asset(public_id="chairs/red", **fields):
@@ -89,8 +92,6 @@ def test_null_is_left_out_and_other_values_are_written_as_in_json(read, form):
         ({"type": "authenticated"}, "authenticated"),
         ({"type": "fetch"}, "fetch"),
         ({"access_mode": "authenticated"}, "access_mode"),
-        ({"access_control": [{"access_type": "anonymous", "end": "2099-01-01"}]}, "access_control"),
-        ({"access_control": "[{unreadable"}, "access_control"),
         ({"moderation_status": "pending"}, "pending"),
         ({"moderation_status": "rejected"}, "rejected"),
         ({"moderation": [{"status": "approved"}, {"status": "queued"}]}, "moderation"),
@@ -109,6 +110,66 @@ def test_only_public_pictures_are_taken(read, form, fields, reason):
     assert (skipped.key, skipped.address, skipped.is_skipped) == ("chairs/red", "", True)
     assert reason in skipped.error
     assert (taken.key, taken.error) == ("chairs/red", "")
+
+
+@every_form
+@pytest.mark.parametrize(
+    ("edges", "window"),
+    [
+        ({}, (None, None)),
+        ({"start": "2090-01-01T01:00:00+01:00", "end": None}, (datetime(2090, 1, 1, tzinfo=UTC), None)),
+        ({"end": "2020-01-01T00:00:00Z"}, (None, datetime(2020, 1, 1, tzinfo=UTC))),
+    ],
+)
+def test_a_single_anonymous_rule_is_a_window(read, form, edges, window):
+    [entry] = read(form([asset(access_control=[ANONYMOUS | edges])]))
+
+    # False would overrule PRIVATE_UPLOADS, and an image that is private already.
+    assert (entry.error, entry.window, entry.private) == ("", window, None)
+
+
+@every_form
+@pytest.mark.parametrize(
+    "rules",
+    [
+        [TOKEN],
+        [ANONYMOUS, TOKEN],
+        [ANONYMOUS, ANONYMOUS],
+        [{"access_type": "other"}],
+        [ANONYMOUS | {"until": "2090-01-01T00:00:00Z"}],
+        [ANONYMOUS | {"end": "2090-01-01"}],
+        [ANONYMOUS | {"start": "2091-01-01T00:00Z", "end": "2090-01-01T00:00Z"}],
+        "[{unreadable",
+    ],
+)
+def test_any_other_access_control_makes_a_private_image(read, form, rules):
+    [entry] = read(form([asset(access_control=rules)]))
+
+    assert (entry.error, entry.has_file, entry.private) == ("", True, True)
+
+
+@every_form
+def test_an_asset_that_is_listed_as_public_and_as_private_fails(read, form):
+    entries = read(form([asset(), asset(access_control=[TOKEN])]))
+
+    assert ["make them the same" in entry.error for entry in entries] == [True, True]
+
+
+@every_form
+def test_an_added_window_holds_unless_access_control_has_another(read, form):
+    added = {"publicFrom": "2090-01-01T00:00:00Z"}
+    ending = [ANONYMOUS | {"end": "2091-01-01T00:00:00Z"}]
+
+    alone, both = read(form([asset("a", **added), asset("b", access_control=ending, **added)]))
+
+    assert (alone.error, alone.window.public_from) == ("", datetime(2090, 1, 1, tzinfo=UTC))
+    assert "different windows" in both.error
+
+
+@every_form
+def test_an_added_protection_that_cannot_hold_refuses_the_export(read, form):
+    with pytest.raises(WrongUsage, match="seems meant to protect"):
+        read(form([asset(isPrivate=True)]))
 
 
 @every_form

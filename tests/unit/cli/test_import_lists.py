@@ -316,6 +316,7 @@ def test_the_report_names_what_has_no_picture(read, capsys):
     [
         ("url,public_from,public_until", B, {}),
         ("photo,Public From,public-until", B, {}),
+        ("url,publicFrom,PUBLIC.UNTIL", B, {}),
         ("Handle,Image Src,public_from,public_until", f"mug,{B}", {}),
         (
             "public_id,secure_url,url,resource_type,type,public_from,public_until",
@@ -330,6 +331,21 @@ def test_a_list_sets_the_window(read, header, row, options):
     assert entry.window == (datetime(2030, 1, 1, tzinfo=UTC), datetime(2031, 1, 1, tzinfo=UTC))
     assert not entry.error
     assert not any("public" in name for name in entry.metadata)
+
+
+@pytest.mark.parametrize(
+    "name", ["Private", "isPrivate", "hold", "On hold", "redact", "Embargo until", "Public from (UTC)", "publicTo"]
+)
+@pytest.mark.parametrize(("header", "row"), [("url", B), ("Handle,Image Src", f"mug,{B}")])
+def test_a_protection_that_a_list_cannot_set_refuses_it(read, header, row, name):
+    with pytest.raises(WrongUsage, match=r"seems meant to protect.*rename"):
+        read(f"{header},{name}\n{row},yes\n")
+
+
+def test_names_that_only_resemble_a_protection_are_metadata(read):
+    [entry] = read(f"url,Copyright holder,Private note,Redaction team,Publication\n{B},a,b,c,d\n")
+
+    assert len(entry.metadata) == 4
 
 
 @pytest.mark.parametrize("cells", ["2030-01-01T18:00:00,", ",soon", "2031-01-01T00:00:00Z,2030-01-01T00:00:00Z"])

@@ -8,6 +8,7 @@ from uuid import UUID
 
 import pytest
 
+from cli.messages import WrongUsage
 from cli.moving.importing.exports.manifest import MANIFEST
 from cli.moving.importing.importer import Importer
 from cli.moving.importing.lists.columns import ListOptions
@@ -199,6 +200,20 @@ async def test_the_upload_has_the_window_and_a_later_one_stays(client, run, expo
     assert (imported["public_from"][:4], imported["public_until"][:4]) == ("2090", "2091")
     assert (again.status, "window" in again.warning) == ("there already", True)
     assert (await client.get(first.image_id))["public_until"][:4] == "2095"
+
+
+@pytest.mark.parametrize(
+    ("member", "cause"),
+    [
+        ({"publicFrom": "2090-01-01T00:00:00Z"}, "publicFrom: seems meant to protect"),
+        ({"isPrivate": True}, "isPrivate: seems meant to protect"),
+        ({"public_from": "2090-01-01 09:00-12:00"}, "public_from: .*span"),
+    ],
+)
+async def test_an_edited_manifest_that_would_lose_a_protection_is_refused(export, member, cause):
+    with pytest.raises(WrongUsage, match=f"line 1 .*{cause}"):
+        async with export([member]) as source:
+            await anext(source.entries())
 
 
 async def test_a_picture_that_is_stored_without_its_key_keeps_its_window(client, run, export):

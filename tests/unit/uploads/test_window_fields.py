@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from common.domain.images.label_checks import checked_time
+from common.domain.times import checked_time
 from common.errors import InvalidParameter
 from image_processor_client import AsyncClient, Refused, SourceUrls
 from tests.support.api.gateway import ALICE, PICTURE, running
@@ -33,6 +33,12 @@ async def post(world, path, body):
         "2090-01-31T18:00:00 01:00",
         "2090-01-31 18:00:00 +0100",
         "2090-01-31t17:00z",
+        "2090-02-01T07:00+14:00",
+        "2090-01-31T12:00-05:00",
+        "2090-01-31 12:00:00-05:00",
+        "2090-01-31 12:00 -0500",
+        "2090-01-31 18:00+01:00",
+        "2090-01-31 18:00:00+01",
         "2090-01-31T11:30:00.000000000-05:30",
     ],
 )
@@ -57,6 +63,23 @@ def test_a_time_is_read_as_utc(text):
 )
 def test_anything_but_a_time_with_its_zone_is_refused(text):
     with pytest.raises(InvalidParameter, match=r"public_from: must be a time with its zone.*such as"):
+        checked_time(text, "public_from")
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("2090-01-31T09:00:00-17:00", "14 hours"),
+        ("2090-01-31T09:00+14:01", "14 hours"),
+        ("2090-01-31 09:00-17:00", "span"),
+        ("2090-01-31 09:00-12:00", "span"),
+        ("2090-01-31 22:00-02:00", "span"),
+        ("2090-01-31 09:00 10:00", "span"),
+        ("2090-01-31 09:00 \N{EN DASH} 10:00", "span"),
+    ],
+)
+def test_the_end_of_a_span_is_not_taken_for_a_zone(text, cause):
+    with pytest.raises(InvalidParameter, match=cause):
         checked_time(text, "public_from")
 
 

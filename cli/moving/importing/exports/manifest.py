@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 from typing import Any, Self
 
-from pydantic import AwareDatetime, BaseModel, ValidationError, model_validator
+from pydantic import AwareDatetime, BaseModel, ValidationError, ValidationInfo, field_validator, model_validator
 
 from cli.messages import RequestFailed, WrongUsage
 from cli.moving.importing.entry import BadFile, Entry, ImportSource
@@ -24,8 +24,11 @@ from cli.moving.importing.exports.exported_size import ExportedSize
 from cli.moving.push.find_files import is_left_out
 from common.domain.images.image import NO_PROCESSING
 from common.domain.images.page_names import pages_of
+from common.domain.images.protecting_fields import refuse_unread_protections
 from common.domain.images.window import Window
+from common.domain.times import checked_time
 from common.domain.visibility.hiding import hidden_by, hiding_steps, in_order
+from common.errors import InvalidParameter
 
 MANIFEST = "image-processor-export.jsonl"
 # Lists the files that an earlier run wrote and the manifest no longer names, to tell them from the user's own files.
@@ -85,6 +88,19 @@ class Line(BaseModel):
     fingerprint: str = ""
     deleted_original: DeletedOriginal | None = None
     pictures: list[ExportedPicture] = []
+
+    @model_validator(mode="before")
+    @classmethod
+    def _refuse_unread_protections(cls, members: object, info: ValidationInfo) -> object:
+        """Checks a line of a file, which somebody may have edited. The service's images may have any other fields."""
+        if info.mode == "json" and isinstance(members, dict):
+            refuse_unread_protections(members, cls.model_fields)
+        return members
+
+    @field_validator("public_from", "public_until", mode="before")
+    @classmethod
+    def _read_edge(cls, edge: object, info: ValidationInfo) -> object:
+        return None if edge is None else checked_time(str(edge), str(info.field_name))
 
     @model_validator(mode="after")
     def _complete_earlier_form(self) -> Self:
@@ -148,6 +164,8 @@ async def read_manifest(path: Path) -> AsyncGenerator[Line]:
             try:
                 if text.strip():
                     yield Line.model_validate_json(text)
+            except InvalidParameter as error:
+                raise WrongUsage(f"line {number} of {path.name}: {error}") from None
             except ValidationError:
                 raise WrongUsage(f"line {number} of {path.name} is damaged; correct or remove that line") from None
 

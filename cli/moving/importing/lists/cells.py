@@ -13,6 +13,7 @@ import unicodedata
 from typing import NamedTuple
 from urllib.parse import unquote
 
+from common.domain.images.protecting_fields import standard_name
 from common.formats import EXTENSIONS
 
 # In `https://me:secret@a.example/b.jpg?v=1#top`, `location` is `a.example/b.jpg?v=1` and `path` is `/b.jpg`. No group
@@ -25,14 +26,7 @@ PICTURE_NAME = re.compile(rf"{EXTENSION}\b", re.IGNORECASE)
 LONGEST_COMPOSED = 8192
 # This many characters are enough to tell whether a URL's query holds another URL.
 _URL_HEAD_CHARACTERS = 2000
-_COLUMN_ALIASES = {
-    "urls": "url",
-    "tag": "tags",
-    "public from": "public_from",
-    "public-from": "public_from",
-    "public until": "public_until",
-    "public-until": "public_until",
-}
+_COLUMN_ALIASES = {"urls": "url", "tag": "tags"}
 
 _SEPARATORS = r"""[\s,;|"']"""
 # A whole run of separators before another URL, such as `, ` in `https://a.example/1.jpg, https://a.example/2.jpg`.
@@ -130,7 +124,7 @@ def tags_in(cell: str, separators: str = r"[,;|\n]") -> tuple[str, ...]:
 def column_name(cell: str) -> str:
     """Returns the standard form of a header's cell: lower case, with single spaces."""
     name = " ".join(composed(trimmed(cell)).lower().split())
-    return _COLUMN_ALIASES.get(name, name)
+    return _COLUMN_ALIASES.get(name) or standard_name(name)
 
 
 def trimmed(cell: str) -> str:

@@ -1,4 +1,4 @@
-"""Reads Cloudinary's list of an account's assets, and skips each asset that isn't a public picture.
+"""Reads Cloudinary's list of an account's assets, and skips each asset that isn't an approved, uploaded picture.
 
 The list is either the JSON pages of Cloudinary's Admin API, or the JSON or CSV that `cld search` saves. `cld` is
 Cloudinary's command-line tool.
@@ -10,16 +10,21 @@ import json
 import re
 import warnings
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from typing import Any, TextIO
 
 from cli.moving.importing.entry import Entry
 from cli.moving.importing.lists.cells import URL, composed, filename_in, tags_in
 from cli.moving.importing.lists.fit_labels import fit_labels
 from cli.moving.importing.lists.image_keys import ListItem
-from cli.moving.importing.storing.windows import with_listed_window
+from cli.moving.importing.storing.windows import WINDOW_COLUMNS, with_listed_window
+from common.domain.images.access_control import ACCESS_CONTROL, window_of_rules
+from common.domain.images.protecting_fields import refuse_unread_protections, standard_name
+from common.errors import InvalidParameter
 
 # Without these fields, nobody can tell whether an asset is a public picture.
 REQUIRED_FIELDS = ("public_id", "secure_url", "resource_type", "type")
+PROTECTING_FIELDS = (*WINDOW_COLUMNS, ACCESS_CONTROL, "access_mode")
 # JSON is read into memory whole, so its size is limited. A table is read row by row, and may have any size.
 LONGEST_JSON = 200_000_000
 # A longer cell stays text, because parsing it as Python could take much time and memory.
@@ -56,7 +61,7 @@ def is_table_export(columns: Collection[str]) -> bool:
 
 
 def read_json(file: TextIO, max_tags: int) -> Iterator[ListItem]:
-    """Yields an item for each asset. Raises csv.Error.
+    """Yields an item for each asset. Raises csv.Error and InvalidParameter.
 
     If the last page points to a further page, the export is incomplete, and a final item reports that as an error.
     """
@@ -74,7 +79,9 @@ def read_json(file: TextIO, max_tags: int) -> Iterator[ListItem]:
                 raise csv.Error(
                     f"asset {number} is an error or something else that Cloudinary doesn't list; export again"
                 )
-            yield _item_for(number, asset, max_tags)
+            fields = {standard_name(name): field for name, field in asset.items() if field is not None}
+            refuse_unread_protections(fields, PROTECTING_FIELDS)
+            yield _item_for(number, fields, max_tags)
     if has_next_page:
         yield ListItem(number, Entry("next_cursor", "", error=_MORE_PAGES))
 
@@ -154,19 +161,32 @@ def _item_for(line: int, asset: Mapping[str, Any], max_tags: int) -> ListItem:
     metadata = _metadata(asset.get("context"))
     version = _as_text(asset.get("version") or "")
     entry = with_listed_window(Entry(key, address, filename_in(url), tags, metadata, version=version), line, asset)
+    if rules := asset.get(ACCESS_CONTROL):
+        entry = _with_access_control(entry, rules)
     return ListItem(line, fit_labels(entry, max_tags, field_noun="context"), keys=[key], allows_duplicates=True)
 
 
+def _with_access_control(entry: Entry, rules: object) -> Entry:
+    """Returns the entry with the window that the rules stand for, or as a private image if no window can."""
+    try:
+        window = window_of_rules(_as_text(rules))
+    except InvalidParameter:
+        return replace(entry, private=True)
+    if not window.has_edges:
+        return entry
+    if entry.window.has_edges and entry.window != window:
+        return replace(entry, error="access_control and public_from or public_until give different windows; keep one")
+    return replace(entry, window=window)
+
+
 def _reason_to_skip(asset: Mapping[str, Any]) -> str | None:
-    """Returns why an asset isn't a public picture, or None if it is public.
+    """Returns why an asset is left out, or None if it is imported.
 
     An unknown value counts as a restriction, so that a private picture is never imported by mistake.
     """
     for name, value in _PUBLIC_VALUES.items():
         if asset.get(name) and asset[name] != value:
             return f"its {name} is {_as_text(asset[name])[:40]}, not {value}"
-    if asset.get("access_control"):
-        return "it has access_control"
     if not _is_approved(asset.get("moderation") or []):
         return "moderation hasn't approved it"
     if asset.get("placeholder"):

@@ -28,7 +28,7 @@ PRAGMA journal_mode = OFF;
 PRAGMA synchronous = OFF;
 -- Each possible key of each URL. `is_primary`: the URL occurs in a primary item, which is any item but a reference.
 CREATE TABLE wanted (key TEXT, url TEXT, is_primary INTEGER, PRIMARY KEY (key, url));
--- The windows that the rows give each picture. `key` is the last of its possible keys.
+-- The windows and the privacy that the rows give each picture. `key` is the last of its possible keys.
 CREATE TABLE windows (key TEXT, url TEXT, edges TEXT, PRIMARY KEY (key, url, edges));
 -- The first picture that got each key.
 CREATE TABLE seen (key TEXT PRIMARY KEY, line INTEGER, url TEXT, entry TEXT);
@@ -112,7 +112,7 @@ class _KeyRegistry:
             "DO UPDATE SET is_primary = max(is_primary, excluded.is_primary)",
             [(key, picture.entry.address, not picture.is_reference) for key in picture.keys],
         )
-        row = picture.keys[-1], picture.entry.address, repr(picture.entry.window)
+        row = picture.keys[-1], picture.entry.address, repr((picture.entry.window, picture.entry.private))
         self._database.execute("INSERT OR IGNORE INTO windows VALUES (?, ?, ?)", row)
 
     def assign(self, picture: ListItem) -> Entry | None:
@@ -128,7 +128,7 @@ class _KeyRegistry:
 
         entry = replace(picture.entry, key=key)
         if self._has_several_windows(picture):
-            error = f"line {picture.line}: another row gives this picture another window; make them the same"
+            error = f"line {picture.line}: another row gives this picture another window or privacy; make them the same"
             return replace(entry, error=error)
         first = self._database.execute("SELECT line, url, entry FROM seen WHERE key = ?", (key,)).fetchone()
         if first is None:

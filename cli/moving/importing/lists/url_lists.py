@@ -3,7 +3,7 @@
 A list has one URL on each line, or is a table as spreadsheets and shops save it, or is Cloudinary's export. Only one
 row of a table is in memory at a time.
 
-Inside this package, csv.Error stands for any fault that makes the whole list unusable.
+Inside this package, csv.Error and InvalidParameter stand for a fault that makes the whole list unusable.
 """
 
 import codecs
@@ -25,6 +25,9 @@ from cli.moving.importing.lists.columns import Columns, ListOptions, columns_of
 from cli.moving.importing.lists.headers import TableHeader, find_header
 from cli.moving.importing.lists.image_keys import ListItem, assign_keys
 from cli.moving.importing.lists.rows import Cells, RowReader
+from cli.moving.importing.storing.windows import WINDOW_COLUMNS
+from common.domain.images.protecting_fields import refuse_unread_protections
+from common.errors import InvalidParameter
 
 # The header must be among this many lines.
 HEAD_LINES = 100
@@ -61,7 +64,7 @@ def read_list(path: Path, options: ListOptions) -> Iterator[Entry]:
         ) from None
     except LookupError:
         raise WrongUsage(f"--encoding: {encoding} is unknown; Windows uses cp1252 for western languages") from None
-    except csv.Error as error:
+    except (csv.Error, InvalidParameter) as error:
         raise WrongUsage(f"{path}: {error}") from None
     except OSError as error:
         raise WrongUsage(f"cannot read {path}: {error.strerror}") from None
@@ -130,6 +133,7 @@ def _read_lines(file: TextIO, options: ListOptions) -> Iterator[ListItem]:
         raise csv.Error("the file is empty")
     header = find_header(head, options)
     _check_header(header, head, options)
+    refuse_unread_protections(header.names, cloudinary.PROTECTING_FIELDS if options.cloudinary else WINDOW_COLUMNS)
     columns = columns_of(header.names, options)
 
     body = chain(head[header.line :], lines)
@@ -149,7 +153,7 @@ def _check_header(header: TableHeader, head: list[str], options: ListOptions) ->
     if cloudinary.is_table_export(header.names) and not options.cloudinary:
         raise csv.Error(
             "this is Cloudinary's export, which may list private pictures; add --cloudinary, "
-            "so that they are skipped and public ids become the keys"
+            "so that they stay protected and public ids become the keys"
         )
     if options.cloudinary and not set(cloudinary.REQUIRED_FIELDS) <= set(header.names):
         raise csv.Error(

@@ -35,6 +35,7 @@ class FileOutcome(NamedTuple):
         error: Why the file has failed, was skipped or has no link. It goes into the report.
         warning: A message that is only printed.
         skipped_format: The format of a file that isn't a picture, if it is known.
+        is_private: The file's image is private, and so has no link.
     """
 
     status: Literal["imported", "replaced", "restored", "there already", "failed", "skipped", "without a picture"]
@@ -44,6 +45,7 @@ class FileOutcome(NamedTuple):
     error: str = ""
     warning: str = ""
     skipped_format: Format | None = None
+    is_private: bool = False
 
 
 class Tally:
@@ -95,12 +97,14 @@ class ImportReport(Tally):
         self._writer = csv.writer(file)
         self._writer.writerow(HEADER.split(","))
         self._skipped_formats: list[Format] = []
+        self.private_count = 0
 
     def note(self, outcome: FileOutcome) -> None:
         """Writes a file's row, counts the file, and prints its error or warning."""
         if outcome.status == "without a picture":
             self._note_no_picture(outcome)
             return
+        self.private_count += outcome.is_private
         self._write_row(outcome, outcome.error)
         self.count(outcome.status, outcome.key, f"{outcome.error} {outcome.warning}".strip())
 

@@ -60,7 +60,9 @@ class UrlList:
             outcome = await self._download(entry.address, scratch)
         if isinstance(outcome, _FailedDownload):
             kind = SilentHost if outcome.is_silence else DownloadFailed
-            raise kind(f"The download failed: {outcome.reason}")
+            is_closed = entry.private or not entry.window.contains(datetime.now(UTC))
+            advice = ". The picture isn't public now, so the list may need a signed URL for it." if is_closed else ""
+            raise kind(f"The download failed: {outcome.reason}{advice}")
         return outcome
 
     async def _download(self, url: str, target: Path) -> Path | _FailedDownload:
