@@ -36,7 +36,7 @@ class Span:
         self.end = end
 
     def number(self, length: int) -> int:
-        return int.from_bytes(self.take(length), "big")
+        return int.from_bytes(self.take(length), "big") if length else 0
 
     def signed(self, length: int) -> int:
         return int.from_bytes(self.take(length), "big", signed=True)
@@ -114,7 +114,7 @@ def item_extents(iloc: Span, idat: Span | None) -> Iterator[tuple[int, tuple[Ext
     for _ in range(item_count):
         item = iloc.number(id_bytes)
         method = iloc.number(2) & 0xF if version else _IN_FILE
-        iloc.take(2)  # which file: always this one
+        iloc.at += 2  # which file: always this one
         base = iloc.number(base_bytes)
         end = iloc.file.size
         if method == _IN_IDAT and idat is not None:
@@ -124,7 +124,7 @@ def item_extents(iloc: Span, idat: Span | None) -> Iterator[tuple[int, tuple[Ext
         extent_count = iloc.number(2)
         iloc.spend(extent_count + 1)
         for _ in range(extent_count):
-            iloc.take(index_bytes)
+            iloc.at += index_bytes
             start = base + iloc.number(offset_bytes)
             length = iloc.number(length_bytes)
             extents.append((start, start + length if length else end))
@@ -140,7 +140,7 @@ def kinds(iinf: Span) -> Iterator[tuple[int, bytes]]:
             version, _ = entry.versioned()
             if version >= 2:  # earlier versions have no type
                 item = entry.number(2 if version == 2 else 4)
-                entry.take(2)  # how the item is protected
+                entry.at += 2  # how the item is protected
                 yield item, entry.take(4)
 
 

@@ -111,8 +111,7 @@ def _jpeg_segments(file: FileBytes) -> Iterator[Extent]:
     at = 2
     with suppress(UnsupportedMedia):
         while (marker := find_marker(file.content, at)) and marker[0] != SCAN:
-            (length,) = file.unpack(">H", marker[1])
-            at = marker[1] + length
+            at = marker[1] + int.from_bytes(file.take(marker[1], 2))
             if marker[0] in (_APP1, _APP13):
                 yield marker[1] + 2, at
 

@@ -56,10 +56,10 @@ class Directory:
         """Returns the first `max_count` numbers of a field."""
         if tag not in self._entries:
             return default
-        kind, count, _ = self._field(tag)
+        kind, count, entry = self._field(tag)
         if kind not in _LAYOUTS:
             raise self._data.damaged(f"its field {tag} is not a number")
-        at = self._values_at(tag, struct.calcsize(_LAYOUTS[kind]))
+        at = self._values_at(entry, count * _VALUE_BYTES[kind])
         count = min(count, max_count)
         self._data.spend(count)
         return self._data.unpack(f"{self.order}{count}{_LAYOUTS[kind]}", at)
@@ -75,7 +75,8 @@ class Directory:
         """Returns a field's fraction or whole number, or 0 if it is missing or divided by zero."""
         if tag not in self._entries or self._field(tag)[0] != _RATIONAL:
             return self.number(tag, 0)
-        numerator, denominator = self._data.unpack(f"{self.order}II", self._values_at(tag, 8))
+        _, count, entry = self._field(tag)
+        numerator, denominator = self._data.unpack(f"{self.order}II", self._values_at(entry, count * 8))
         return numerator / denominator if denominator else 0
 
     def content(self, tag: int, max_count: int) -> bytes:
@@ -85,17 +86,18 @@ class Directory:
         """
         if tag not in self._entries:
             return b""
-        kind, count, _ = self._field(tag)
+        kind, count, entry = self._field(tag)
         value_bytes = _VALUE_BYTES[kind] if kind in _LAYOUTS else 1
-        at = self._values_at(tag, value_bytes)
+        at = self._values_at(entry, count * value_bytes)
         return self._data.content[at : at + min(count * value_bytes, max_count)]
 
     def stored_field(self, tag: int) -> tuple[int, int, bytes]:
         """Returns the kind of a field's values, their number, and their bytes."""
-        kind, count, _ = self._field(tag)
+        kind, count, entry = self._field(tag)
         if kind not in _VALUE_BYTES:
             raise self._data.damaged(f"its field {tag} is of an unknown kind")
-        return kind, count, self._data.take(self._values_at(tag, _VALUE_BYTES[kind]), count * _VALUE_BYTES[kind])
+        length = count * _VALUE_BYTES[kind]
+        return kind, count, self._data.take(self._values_at(entry, length), length)
 
     def others(self) -> Iterator[Directory]:
         """Yields the first few directories below this one, and those of the next few pages."""
@@ -123,8 +125,7 @@ class Directory:
         kind, count = struct.unpack(f"{self.order}HI", self._data.content[entry + 2 : entry + 8])
         return kind, count, entry
 
-    def _values_at(self, tag: int, value_bytes: int) -> int:
-        _, count, entry = self._field(tag)
-        if count * value_bytes <= _INLINE_BYTES:
+    def _values_at(self, entry: int, length: int) -> int:
+        if length <= _INLINE_BYTES:
             return entry + 8
         return int(self._data.unpack(f"{self.order}I", entry + 8)[0])

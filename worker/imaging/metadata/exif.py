@@ -14,6 +14,7 @@ from common.formats.tiff_directory import Directory
 from worker.imaging.metadata.texts import Field, Source, Texts, text_of
 
 _LONGEST_FIELD_BYTES = 32 << 10
+_LIMITS = Limits()
 _FIELDS = {
     TextTag.DESCRIPTION: Field.CAPTION,
     TextTag.MAKER: Field.MAKER,
@@ -28,7 +29,7 @@ _WINDOWS_FIELDS = {
 
 
 def as_tiff(exif: bytes) -> FileBytes:
-    return FileBytes(Format.TIFF, exif.removeprefix(PREFIX), Limits())
+    return FileBytes(Format.TIFF, exif.removeprefix(PREFIX), _LIMITS)
 
 
 def in_exif(exif: bytes) -> dict[Source, Texts]:

@@ -78,7 +78,7 @@ class Statements:
             others += self._said.get(rule.copied_from, [])
         for other in others:
             best = _mended(best, other, rule)
-        return tuple(dict.fromkeys(text.words for text in best))
+        return tuple(dict.fromkeys([text.words for text in best]))
 
     def of_all_blocks(self, field: Field) -> list[str]:
         """Returns every value, the preferred one first."""

@@ -22,6 +22,7 @@ from worker.imaging.metadata.texts import PLACE, Field, Source, Texts, text_of
 from worker.imaging.metadata.times import taken_at
 from worker.imaging.metadata.xmp import in_xmp
 
+_LIMITS = Limits()
 _MAX_BLOCKS_OF_A_KIND = 8
 # Only one block of each kind may be longer than this: a few kilobytes of a PNG can unpack to many of them.
 _USUAL_BLOCK_BYTES = 64 << 10
@@ -52,7 +53,7 @@ class Metadata:
 
     @classmethod
     def read(cls, data: bytes, kind: Format) -> Self:
-        return cls(list(_blocks_within_limits(FileBytes(kind, data, Limits()))))
+        return cls(list(_blocks_within_limits(FileBytes(kind, data, _LIMITS))))
 
     def credit(self) -> Credit:
         said = self._said
