@@ -177,6 +177,9 @@
 ## copy the author, copyright, credit line, licence and the label of a generated picture into new results; all other metadata is still removed
 # keep_copyright: false
 
+## store the coordinates that a photo's file has, and show them in its image's embedded.position. Results never have them
+# read_position: false
+
 # ---- Links ----
 
 ## how many seconds browsers and CDNs may keep a picture that a link shows

@@ -146,15 +146,28 @@ describes one that
     thumbhash: str
 
 
+class PositionResource(BaseModel):
+    """Where a picture was taken, in degrees. South and west are negative."""
+
+    latitude: float
+    longitude: float
+
+
 class EmbeddedResource(BaseModel):
     """What the file says about itself in XMP, IPTC or Exif. It has only the members that the file has."""
 
     title: str = Field("", exclude_if=not_)
+    headline: str = Field("", exclude_if=not_)
     caption: str = Field("", exclude_if=not_)
     keywords: list[str] = Field([], exclude_if=not_)
     creator: str = Field("", exclude_if=not_, description="several names have `; ` between them")
     credit: str = Field("", exclude_if=not_)
     copyright: str = Field("", exclude_if=not_)
+    place: str = Field("", exclude_if=not_, description="the location, city, state and country, with `, ` between them")
+    camera: str = Field("", exclude_if=not_, description="its maker and model")
+    position: PositionResource | None = Field(
+        None, exclude_if=not_, description="only with READ_POSITION, and until the original is deleted"
+    )
     taken_at: str = Field(
         "", exclude_if=not_, description="the camera's local time in ISO 8601; the offset or the time may be missing"
     )

@@ -76,18 +76,30 @@ class Placeholder(TypedDict):
     thumbhash: str
 
 
+class Position(TypedDict):
+    """Where a picture was taken, in degrees. South and west are negative."""
+
+    latitude: float
+    longitude: float
+
+
 class Embedded(TypedDict, total=False):
     """What a file says about itself. It has only the members that the file has.
 
     `taken_at` is the camera's local time in ISO 8601. Its offset or its time of day may be missing.
+    `position` needs the service's setting READ_POSITION.
     """
 
     title: str
+    headline: str
     caption: str
     keywords: list[str]
     creator: str
     credit: str
     copyright: str
+    place: str
+    camera: str
+    position: Position
     taken_at: str
 
 

@@ -87,12 +87,19 @@ export interface TicketImage extends Content, Omit<TicketRendition, "page"> {
 /** What a file says about itself. */
 export interface Embedded {
   title?: string
+  headline?: string
   caption?: string
   keywords?: string[]
   /** Several names have `; ` between them. */
   creator?: string
   credit?: string
   copyright?: string
+  /** The location, city, state and country, with `, ` between them. */
+  place?: string
+  /** Its maker and model. */
+  camera?: string
+  /** In degrees, where south and west are negative. It needs the service's setting `READ_POSITION`. */
+  position?: { latitude: number; longitude: number }
   /** The camera's local time in ISO 8601. Its offset or its time of day may be missing. */
   taken_at?: string
 }

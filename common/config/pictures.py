@@ -80,6 +80,11 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
         description="copy the author, copyright, credit line, licence and the label of a generated picture into new "
         "results; all other metadata is still removed",
     )
+    read_position: bool = Field(
+        False,
+        description="store the coordinates that a photo's file has, and show them in its image's embedded.position. "
+        "Results never have them",
+    )
 
     @field_validator("presets")
     @classmethod

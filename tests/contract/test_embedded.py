@@ -1,30 +1,42 @@
 """Embedded facts in the database: recording them, the files that wait, and the lists that go by them."""
 
 import random
+from dataclasses import replace
 from datetime import date, timedelta
+from uuid import UUID
 
 import pytest
 
 from common.adapters.sql.images.listing import rare_images, search_index, taken
 from common.domain.images.change import Change
-from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded
+from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded, Position, Thoroughness
 from common.domain.images.list_filter import ListFilter
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.due_work import DueWork
 from tests.contract.keyed_images import COPY, add
 from tests.contract.labelled_images import IMAGES, listed
 from tests.support.api.gateway import ALICE
+from tests.support.files.credited_files import exif, saved
 from tests.support.rows.image_stores import HOUR, RESULT
+from tests.support.worlds.fakes import FakeRenderer
+from worker.renders.render_slots import RenderSlots
+from worker.upkeep.read_embedded import EmbeddedReader
 
 FACTS = Embedded(
     title="Harbour",
+    headline="Fleet returns",
     caption='Boats & "nets"\nin Łódź',
     keywords=("sea", "night sky"),
     creator="Zoë 山田",
     credit="Agency",
     copyright="© 100%",
+    place="Bergen, Norway",
+    camera="Nikon Z 9",
+    position=Position(-60.3971, 0.0),
     taken_at="2024-05-01T06:03:22+02:00",
+    thoroughness=Thoroughness.FULL,
 )
+WITHOUT_POSITION = FACTS.as_read(with_position=False)
 
 
 async def with_facts(images, embedded, **fields):
@@ -34,7 +46,8 @@ async def with_facts(images, embedded, **fields):
 
 
 @pytest.mark.parametrize(
-    "embedded", [FACTS, NOTHING_EMBEDDED, Embedded(keywords=("a",)), Embedded(taken_at="1969-07-20")]
+    "embedded",
+    [FACTS, NOTHING_EMBEDDED, Embedded(keywords=("a",)), Embedded(place="Oslo"), Embedded(taken_at="1969-07-20")],
 )
 async def test_facts_are_recorded_once_with_a_new_version(images, embedded):
     first, second = [await add(images, "1", "resize:10", key=None) for _ in range(2)]
@@ -68,7 +81,7 @@ async def test_only_a_file_that_nothing_renders_waits_to_be_read(images):
 
 async def test_a_request_ends_with_its_facts_its_image_or_giving_up(images):
     ids = [(await add(images, "1", "resize:10", key=None)).id for _ in range(4)]
-    await images.request_readings(ids)
+    await images.request_readings(ids, Thoroughness.FULL)
 
     await images.record_embedded({ids[0]: FACTS})
     await images.mark_deleted(ids[1], None, HOUR)
@@ -76,8 +89,63 @@ async def test_a_request_ends_with_its_facts_its_image_or_giving_up(images):
 
     assert await images.awaiting_reading(ids) == {ids[3]}
     assert [each.id for each in await images.take_due_readings(10, HOUR)] == [ids[3]]
-    await images.request_readings(ids)
+    await images.request_readings(ids, Thoroughness.FULL)
     assert [each.id for each in await images.take_due_readings(10, HOUR)] == [ids[2]]
+
+
+async def test_only_a_more_thorough_reading_is_requested_and_replaces_the_facts(images):
+    readings = [Embedded(caption="OLYMPUS DIGITAL CAMERA"), WITHOUT_POSITION, FACTS]
+    outdated, without_position, full = ids = [await with_facts(images, each) for each in readings]
+    before = await images.get(outdated)
+
+    await images.request_readings(ids, Thoroughness.WITHOUT_POSITION)
+    assert await images.awaiting_reading(ids) == {outdated}
+    assert await images.record_embedded(dict.fromkeys(ids, WITHOUT_POSITION)) == [outdated]
+    after = await images.get(outdated)
+    assert (after.embedded, after.version) == (WITHOUT_POSITION, before.version + 1)
+    assert (await images.get(full)).embedded == FACTS
+
+    await images.request_readings(ids, Thoroughness.FULL)
+    assert await images.awaiting_reading(ids) == {outdated, without_position}
+
+
+async def test_a_second_reading_changes_what_a_search_finds(world):
+    image_id = await with_facts(world.images, Embedded(caption="OLYMPUS DIGITAL CAMERA"))
+    assert await listed(world, q="olympus") == [image_id]
+
+    await world.images.record_embedded({image_id: FACTS})
+
+    assert (await listed(world, q="olympus"), await listed(world, q="harbour")) == ([], [image_id])
+
+
+async def test_a_request_ends_if_the_workers_read_no_position(world):
+    image = (await world.upload(content=saved("JPEG", exif=exif()))).json()
+    image_id = UUID(image["id"])
+    await world.images.record_embedded({image_id: WITHOUT_POSITION})
+    await world.images.request_readings([image_id], Thoroughness.FULL)
+
+    await EmbeddedReader(world.ports, FakeRenderer(), RenderSlots(1)).read_due_files()
+
+    assert not await world.images.awaiting_reading([image_id])
+    assert (await world.images.get(image_id)).embedded == WITHOUT_POSITION
+
+
+async def test_a_position_goes_with_the_original_also_if_it_is_being_read(images):
+    read, being_read = ids = [await with_facts(images, each) for each in (FACTS, Embedded())]
+    for image_id in ids:
+        claimed = await images.claim(image_id, HOUR)
+        await images.complete(claimed.id, claimed.fence, RESULT)
+
+    deleted = await images.delete_originals(ids)
+    await images.record_embedded({being_read: FACTS})
+
+    for image_id in ids:
+        assert (await images.get(image_id)).embedded == replace(FACTS, position=None)
+    for deletion in deleted.deletions:
+        await images.remove(deletion.id)
+    await images.restore_original(read, None)
+    await images.request_readings(ids, Thoroughness.FULL)
+    assert await images.awaiting_reading(ids) == {read}
 
 
 async def test_a_search_finds_each_text_and_nothing_across_two(world):
@@ -202,11 +270,12 @@ async def test_a_tiff_that_was_read_before_is_requested_for_its_pages(images):
     other_id = await with_facts(images, FACTS)
     before = await images.get(tiff_id)
 
-    await images.request_readings([tiff_id, other_id])
+    await images.request_readings([tiff_id, other_id], Thoroughness.FULL)
     assert await images.awaiting_reading([tiff_id, other_id]) == {tiff_id}
     await images.record_pages(tiff_id, 3)
     await images.record_pages(tiff_id, 4)
-    await images.request_readings([tiff_id])
+    await images.give_up_reading(tiff_id)
+    await images.request_readings([tiff_id], Thoroughness.FULL)
 
     after = await images.get(tiff_id)
     assert (after.pages, after.embedded, after.version) == (3, FACTS, before.version + 1)

@@ -15,7 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from common.domain.images.change import Change
-from common.domain.images.embedded import Embedded
+from common.domain.images.embedded import Embedded, Thoroughness
 from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy
@@ -136,7 +136,7 @@ def changes_of(images, rows):
         return images.claim_others(with_rendition(rows.cat.waiting, id=rows.cat.failed.id), HOUR)
 
     async def request_readings():
-        await images.request_readings(list(placeholders))
+        await images.request_readings(list(placeholders), Thoroughness.FULL)
         return await images.awaiting_reading(list(placeholders))
 
     placeholders = {each.image.id: (True, PLACEHOLDER) for each in rows.pictures}

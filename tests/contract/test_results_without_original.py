@@ -70,6 +70,14 @@ async def test_it_is_added_once_and_only_its_pictures_count(world):
     assert (world.blobs.objects, await stored_bytes(world)) == ({}, 0)
 
 
+async def test_it_keeps_the_facts_except_for_the_position(world):
+    facts = {"headline": "Fleet returns", "place": "Bergen", "camera": "Nikon Z 9"}
+
+    added = await add(world, await body(world, embedded=facts | {"position": {"latitude": 60.4, "longitude": 5.3}}))
+
+    assert (await world.get("/api/v1/images/{}", added.json()["id"])).json()["embedded"] == facts
+
+
 @pytest.mark.parametrize(
     ("changes", "refusal"),
     [

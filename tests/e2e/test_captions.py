@@ -11,7 +11,7 @@ import asyncpg
 import pytest
 
 from tests.support.api.direct_uploads import UPLOADS, announcement
-from tests.support.files.credited_files import saved, xmp
+from tests.support.files.credited_files import exif, saved, xmp
 from tests.support.polling import wait_until
 from tests.support.repeats import repeats
 from tests.support.running.commands import run_command
@@ -111,9 +111,37 @@ def test_a_copy_gets_them_with_its_first_picture_and_its_path_shows_none(tmp_pat
             assert b"harbour" not in server.http.get(f"/s/photos/a.jpg?{query}").raise_for_status().content
 
 
+@pytest.mark.slow
+def test_a_position_is_read_only_with_the_setting_and_goes_with_the_original(tmp_path):
+    photo = saved("JPEG", exif=exif({0x8825: {1: "S", 2: (33.0, 30.0, 0.0), 3: "E", 4: (151.0, 15.0, 0.0)}}))
+    placed = {"position": {"latitude": -33.5, "longitude": 151.25}}
+    with closing(ForkedServer(tmp_path, {})) as server:
+        server.start_gateway()
+        user = server.as_user()
+        earlier = server.final(user, server.upload(user, photo).json()["id"])
+        assert earlier["embedded"] == {}
+
+        def read_embedded():
+            environment = server.environment | {"READ_POSITION": "true"}
+            return run_command("read-embedded", "--data", str(tmp_path / "data"), environment=environment, cwd=tmp_path)
+
+        assert "the workers lack READ_POSITION=true" in read_embedded().stdout
+
+    with closing(ForkedServer(tmp_path, {"READ_POSITION": "true"})) as server:
+        server.start_gateway()
+        address = f"{IMAGES}/{earlier['id']}"
+        etag = server.http.get(address, headers=user).headers["ETag"]
+        assert server.final(user, server.upload(user, photo).json()["id"])["embedded"] == placed
+
+        assert read_embedded().stdout == "1 file read, 1 read before, 0 skipped, 0 failed.\n"
+        assert server.http.get(address, headers=user | {"If-None-Match": etag}).json()["embedded"] == placed
+        assert server.http.delete(f"{address}/original", headers=user).json()["embedded"] == {}
+        assert read_embedded().stdout == "0 files read, 2 read before, 0 skipped, 0 failed.\n"
+
+
 def forget_facts(stack):
-    """Leaves the rows as an earlier release has written them."""
-    statement = "UPDATE images SET embedded = NULL, taken_at = NULL"
+    """Leaves the rows as earlier releases have written them: unread in the trash, and else with other facts."""
+    statement = "UPDATE images SET read_thoroughness = NULL, embedded = CASE WHEN trashed_at IS NULL THEN 'old' END"
     if stack.is_one_process:
         with closing(sqlite3.connect(stack.folder / "data/images.db", isolation_level=None)) as database:
             database.execute(statement)
@@ -148,6 +176,7 @@ def test_the_command_reads_stored_images_and_names_a_lost_file(own_stack):
         failed = read_embedded()
         assert (failed.returncode, f"{ids[2]} (owner" in failed.stdout) == (1, True), failed
         assert "3 files read, 0 read before, 0 skipped, 1 failed." in failed.stdout
+        assert [each["id"] for each in found(stack, user, q="old")] == [ids[2]]
         (stack.folder / "aside").rename(original)
 
     assert read_embedded().returncode == 0

@@ -118,14 +118,16 @@ def render(files: Files, processing_text: str, limits: Limits, options: RenderOp
         plan = _plan_result(source, header, requested, as_written)
         credit = metadata.credit() if options.keeps_credit else Credit()
         rendered = _write_pixels(source, header, frames, plan, options.optimizations, credit)
-    return replace(rendered, embedded=metadata.embedded(with_position=False)) if options.reads_embedded else rendered
+    if not options.reads_embedded:
+        return rendered
+    return replace(rendered, embedded=metadata.embedded(with_position=options.reads_position))
 
 
-def read_embedded(files: Files, _processing_text: str, _limits: Limits, _options: RenderOptions) -> Embedded:
+def read_embedded(files: Files, _processing_text: str, _limits: Limits, options: RenderOptions) -> Embedded:
     """A RenderFunction that only reads what the source says about itself."""
     data = files.read_source()
     kind = recognize(data)
-    return Metadata.read(data, kind).embedded(with_position=False) if kind else Embedded()
+    return Metadata.read(data, kind).embedded(with_position=options.reads_position) if kind else Embedded()
 
 
 def _read_source(files: Files, page: int | None, limits: Limits, *, is_quick: bool) -> _Source:

@@ -147,6 +147,8 @@ class RenderPool:
         """Renders in a child, and checks its result. Cancelling this ends the child."""
         if self._settings.keep_copyright:
             options = replace(options, keeps_credit=True)
+        if options.reads_embedded:
+            options = replace(options, reads_position=self._settings.read_position)
         cpu_seconds = self._cpu_limit(options.cpu_seconds)
 
         with open_target(target) as written:
@@ -160,6 +162,8 @@ class RenderPool:
 
             if not isinstance(rendered, Rendered):
                 raise RuntimeError("a render process responded without a result")
+            if rendered.embedded is not None:
+                rendered = replace(rendered, embedded=self._as_read(rendered.embedded))
             return await take_result(rendered, written, target, self._settings.max_result_bytes)
 
     async def measure(
@@ -177,11 +181,16 @@ class RenderPool:
     async def read_embedded(self, source: Path | bytes, owner: str) -> Embedded:
         with open_source(source) as reading, unnamed_file(0) as unused:
             files = Files(reading, unused)
-            request = _Request(READ_EMBEDDED, files, Processing(), owner, self._settings.render_seconds)
+            options = RenderOptions(reads_position=self._settings.read_position)
+            request = _Request(READ_EMBEDDED, files, Processing(), owner, self._settings.render_seconds, options)
             embedded = await self._result_of(request)
         if not isinstance(embedded, Embedded):
             raise crashed()
-        return embedded
+        return self._as_read(embedded)
+
+    def _as_read(self, embedded: Embedded) -> Embedded:
+        """The setting decides whether a position is kept, whatever a render process sends."""
+        return embedded.as_read(with_position=self._settings.read_position)
 
     async def share(
         self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str

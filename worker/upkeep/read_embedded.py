@@ -41,7 +41,9 @@ class EmbeddedReader:
             while files := await self._ports.embedded.take_due_readings(BATCH, HOLD):
                 results = await overlap(self._read_or_give_up, files, FILES_AT_ONCE)
                 found = {file.id: each for file, each in zip(files, results, strict=True) if each is not None}
-                await record_embedded(self._ports, found)
+                recorded_ids = await record_embedded(self._ports, found)
+                for image_id in found.keys() - recorded_ids:  # it had these facts already
+                    await self._ports.embedded.give_up_reading(image_id)
                 if not found:
                     return  # during an outage, this holds only one batch for each poll
         except TryLater as error:
@@ -79,5 +81,4 @@ class EmbeddedReader:
             return (await self._renderer.measure(content, file.owner, MEASURE_SECONDS, 1, file.size_to_keep)).pages
         except RenderFailed as error:
             log.warning("pages not counted", image_id=str(file.id), detail=error.detail)
-            await self._ports.embedded.give_up_reading(file.id)
             return None

@@ -275,8 +275,8 @@ def read_embedded(
 ) -> None:
     """Read the captions, keywords and dates of stored images.
 
-    New uploads get them by themselves. This is for images whose `embedded` is null, such as those from before 2.1.
-    It also counts the pages of TIFFs from before 2.2.
+    New uploads get them by themselves. This reads the files from before 2.2, and counts the pages of their TIFFs.
+    With READ_POSITION=true, it also reads the files that were read without that.
     The workers read a few files at a time, so uploads don't wait. Stop it with Ctrl-C, and run it again to go on.
 
     Exit codes: 0 if all went well, 1 if a file couldn't be read, 2 for wrong options, 130 after Ctrl-C."""

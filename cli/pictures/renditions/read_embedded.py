@@ -10,6 +10,7 @@ from cli.messages import counted
 from cli.pictures.renditions.report import ORIGINAL_DELETED, Report
 from cli.pictures.renditions.run_tasks import PROGRESS_SECONDS, count_processes, in_background
 from cli.pictures.renditions.selection import Selection
+from common.domain.images.embedded import Thoroughness
 from common.domain.images.image import Image
 from common.ports import Ports
 
@@ -17,14 +18,16 @@ from common.ports import Ports
 MAX_REQUESTED = 300
 POLL_SECONDS = 0.2
 NOT_READ = "its original is lost or can't be read. `image-processor verify --read-data` says more"
+POSITION_NOT_READ = f"the workers lack READ_POSITION=true, or {NOT_READ}"
 COPY_NOT_READ = "a source's copy, which is read with its next new picture"
 
 
 class Reading:
     """Requests a few files at a time, and counts in the report how each has ended."""
 
-    def __init__(self, ports: Ports, report: Report) -> None:
+    def __init__(self, ports: Ports, report: Report, *, with_position: bool) -> None:
         self._ports = ports
+        self._wanted = Thoroughness.of(with_position=with_position)
         self._report = report
         self._requested: set[UUID] = set()
         self._next_progress_at = time.monotonic() + PROGRESS_SECONDS
@@ -33,7 +36,7 @@ class Reading:
         report = self._report
         async with in_background(self._count_unread(selection)):
             async for page in self._pages(selection):
-                unread = [image for image in page if _is_unread(image)]
+                unread = [image for image in page if self._is_unread(image)]
                 report.selected += len(page)
                 report.unchanged += len(page) - len(unread)
                 for image in unread:
@@ -41,7 +44,7 @@ class Reading:
                         self._count(image)
                 unread_ids = [image.id for image in unread if image.has_original]
                 if unread_ids:
-                    await report.retry(partial(self._ports.embedded.request_readings, unread_ids))
+                    await report.retry(partial(self._ports.embedded.request_readings, unread_ids, self._wanted))
                     self._requested.update(unread_ids)
                 await self._wait_until_at_most(MAX_REQUESTED)
                 await self._print_progress_if_due()
@@ -56,7 +59,7 @@ class Reading:
         """This pass is far quicker than the workers, so it misses few files that they have read meanwhile."""
         count = 0
         async for page in self._pages(selection):
-            count += sum(_is_unread(image) and image.has_original for image in page)
+            count += sum(self._is_unread(image) and image.has_original for image in page)
         self._report.total = count
 
     async def _wait_until_at_most(self, count: int) -> None:
@@ -70,14 +73,19 @@ class Reading:
             await self._print_progress_if_due()
 
     def _count(self, image: Image) -> None:
-        if not _is_unread(image):
+        if not self._is_unread(image):
             self._report.done += 1
         elif not image.has_original:
             self._report.skipped.add(ORIGINAL_DELETED)
         elif image.is_copy:
             self._report.skipped.add(COPY_NOT_READ)
+        elif image.is_read_at_least(Thoroughness.WITHOUT_POSITION) and not image.has_uncounted_pages:
+            self._report.add_failure(image, POSITION_NOT_READ)
         else:
             self._report.add_failure(image, NOT_READ)
+
+    def _is_unread(self, image: Image) -> bool:
+        return not image.is_read_at_least(self._wanted) or image.has_uncounted_pages
 
     async def _print_progress_if_due(self) -> None:
         if time.monotonic() < self._next_progress_at:
@@ -86,10 +94,6 @@ class Reading:
         self._report.print_progress(self._report.progress())
         if self._requested:
             await count_processes(self._ports, self._report)
-
-
-def _is_unread(image: Image) -> bool:
-    return image.embedded is None or image.has_uncounted_pages
 
 
 def totals(report: Report) -> list[str]:

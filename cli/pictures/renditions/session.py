@@ -164,8 +164,9 @@ class Session:
     def read_embedded(self) -> None:
         """Has the selected images' files read, prints the totals, and exits with 1 if one couldn't be read."""
         report = terminal_report()
+        with_position = self._settings.read_position
         try:
-            self.run(lambda ports: Reading(ports, report).run(self.selection))
+            self.run(lambda ports: Reading(ports, report, with_position=with_position).run(self.selection))
         except typer.Exit:
             _print_lines(*totals(report))
             raise

@@ -5,8 +5,9 @@ They are facts of the file, so nobody edits them. Only those who may see the ima
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
+from enum import IntEnum
 
 # In characters. Even with four bytes for each, all of them together fit into the reply to a render call.
 LONGEST_TITLE = 500
@@ -24,6 +25,18 @@ MAX_KEYWORD_CHARACTERS = 5000
 _LINE_BREAK = re.compile("\r\n?")
 _NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufeff\ufffe\uffff]+")
 _TAKEN_AT = re.compile(r"\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d([+-]\d\d:\d\d)?)?", re.ASCII)
+
+
+class Thoroughness(IntEnum):
+    """How a file was read. Its facts are replaced only by those of a more thorough reading. The numbers are stored."""
+
+    OUTDATED = 0  # by an earlier release, or by another installation
+    WITHOUT_POSITION = 1
+    FULL = 2
+
+    @classmethod
+    def of(cls, *, with_position: bool) -> Thoroughness:
+        return cls.FULL if with_position else cls.WITHOUT_POSITION
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,13 +76,20 @@ class Embedded:
     camera: str = ""
     position: Position | None = None
     taken_at: str = ""
+    thoroughness: Thoroughness = Thoroughness.OUTDATED
+
+    def as_read(self, *, with_position: bool) -> Embedded:
+        """Returns the facts as this release stores them, with or without READ_POSITION."""
+        position = self.position if with_position else None
+        return replace(self, position=position, thoroughness=Thoroughness.of(with_position=with_position))
 
     def tidied(self) -> Embedded:
         """Returns the facts within their limits, and without an impossible date or position.
 
         No text has a control character then, except for line breaks. A keyword has none of those either.
         """
-        return Embedded(
+        return replace(
+            self,
             title=tidy(self.title, LONGEST_TITLE),
             headline=tidy(self.headline, LONGEST_HEADLINE),
             caption=tidy(self.caption, LONGEST_CAPTION),
@@ -84,7 +104,8 @@ class Embedded:
         )
 
 
-NOTHING_EMBEDDED = Embedded()
+# For a file without any block of metadata.
+NOTHING_EMBEDDED = Embedded(thoroughness=Thoroughness.FULL)
 
 
 def tidy(text: str, longest: int | None = None) -> str:

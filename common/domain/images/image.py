@@ -11,7 +11,7 @@ from typing import NamedTuple, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.images.embedded import Embedded
+from common.domain.images.embedded import Embedded, Thoroughness
 from common.domain.images.key_state import UNKEYED, Awaits, Holds, InTrash, KeyState, Trashed
 from common.domain.images.labels import Labels
 from common.domain.images.page_names import page_in, page_processings
@@ -193,6 +193,9 @@ class Upload(KeyedOriginal, Labels):
     @property
     def is_trashed(self) -> bool:
         return isinstance(self.key_state, InTrash)
+
+    def is_read_at_least(self, wanted: Thoroughness) -> bool:
+        return self.embedded is not None and self.embedded.thoroughness >= wanted
 
     def name_of(self, rendition: Rendition) -> str | None:
         """Returns a rendition's oldest name. A check has none, and neither has a picture that only a link asked for."""

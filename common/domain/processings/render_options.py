@@ -21,6 +21,7 @@ class RenderOptions:
         optimizations: How a still result may depart from the processing to be lighter, also in its format.
         keeps_credit: The result keeps the source's authors and copyright, as all do on a worker with KEEP_COPYRIGHT.
         reads_embedded: The result also has what the source says about itself.
+        reads_position: That includes its position. The worker sets this, from READ_POSITION.
         original_size: The size that a TIFF's image was measured with. It decides whether the file is drawn as on paper.
         document_sha256: The source's hash, if more of its pages will follow. The render process then keeps the file.
     """
@@ -30,6 +31,7 @@ class RenderOptions:
     optimizations: Optimizations = Optimizations.NONE
     keeps_credit: bool = False
     reads_embedded: bool = False
+    reads_position: bool = False
     original_size: Size | None = None
     document_sha256: str = ""
 

@@ -20,6 +20,7 @@ from enum import Enum, auto
 from typing import NamedTuple, Self
 
 from common.domain.accounts.erasure import ErasingAccounts
+from common.domain.images.embedded import Thoroughness
 from common.domain.images.image import Image, KeyedOriginal, Upload
 from common.domain.images.window import ALWAYS, Window
 from common.domain.sources.source import NO_PICTURE
@@ -170,7 +171,7 @@ class Viewed(KeyedOriginal):
             original_deleted_at=upload.original_deleted_at,
             key_state=upload.key_state,
             focus=upload.focus,
-            is_embedded_read=upload.embedded is not None,
+            is_embedded_read=upload.is_read_at_least(Thoroughness.WITHOUT_POSITION),
             standing=standing,
         )
 

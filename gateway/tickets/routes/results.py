@@ -122,7 +122,7 @@ class ImageWithoutOriginal(BaseModel):
             facts = EmbeddedResource.model_validate(self.embedded or {})
         except ValidationError:
             raise InvalidParameter("embedded", "must be as in an image: texts, and a list of `keywords`") from None
-        texts = facts.model_dump(exclude={"keywords"})
+        texts = facts.model_dump(exclude={"keywords", "position"})  # a position goes with the original
         return Embedded(**texts, keywords=tuple(facts.keywords)).tidied()
 
     def _labels(self) -> Labels:

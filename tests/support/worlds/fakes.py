@@ -228,7 +228,7 @@ class FakeRenderer:
         return Rendered(content_type="image/jpeg", size_bytes=len(self.content), sha256=sha256, width=800, height=600)
 
     async def read_embedded(self, source, owner):
-        return Embedded()
+        return Embedded().as_read(with_position=False)
 
     async def share(self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str) -> None:
         self.shared.append([each.canonical for each in requested])

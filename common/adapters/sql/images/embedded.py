@@ -8,12 +8,12 @@ from datetime import datetime, timedelta
 from functools import partial
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Select, Update, bindparam, case, select, text, update
+from sqlalchemy import ColumnElement, Select, Update, bindparam, case, func, select, text, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.images.conversions import to_original
-from common.adapters.sql.images.embedded_columns import embedded_columns
+from common.adapters.sql.images.embedded_columns import NO_POSITION, embedded_columns
 from common.adapters.sql.images.listing.paging import written_out
 from common.adapters.sql.images.listing.rare_images import is_among
 from common.adapters.sql.images.locks import locking_free
@@ -21,7 +21,7 @@ from common.adapters.sql.images.rows import telling_jobs
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.states import OF_IMAGE
-from common.domain.images.embedded import Embedded
+from common.domain.images.embedded import Embedded, Thoroughness
 from common.domain.images.image import Original
 from common.formats import Format
 from common.ports.store_slots import SlottedStore, changes, reads
@@ -30,8 +30,11 @@ _C = IMAGES.c
 # The condition of the index `images_read_due`.
 _IS_REQUESTED = text("read_due_at IS NOT NULL AND NOT deleted")
 _EARLIEST_FIRST = select(_C.id).select_from(InIndexOrder(IMAGES)).where(_IS_REQUESTED).order_by(_C.read_due_at)
-_IS_UNREAD = _C.embedded.is_(None) & ~_C.deleted
 _HAS_UNCOUNTED_PAGES = _C.pages.is_(None) & (_C.content_type == Format.TIFF.value) & ~_C.deleted
+
+
+def _is_read_less_than(thoroughness: ColumnElement[int] | int) -> ColumnElement[bool]:
+    return (_C.embedded.is_(None) | (func.coalesce(_C.read_thoroughness, 0) < thoroughness)) & ~_C.deleted
 
 
 def earliest_reading() -> ColumnElement[datetime]:
@@ -44,10 +47,17 @@ class EmbeddedStore(SlottedStore):
 
     def __init__(self, database: Database) -> None:
         self._db = database
-        recording = update(IMAGES).where(_C.id == OF_IMAGE, _IS_UNREAD).values(version=_C.version + 1, read_due_at=None)
+        is_improved = _is_read_less_than(bindparam("thoroughness", type_=_C.read_thoroughness.type))
+        # The original may have been deleted while it was read.
+        position = {
+            name: case((_C.original_deleted_at.is_(None), bindparam(f"found_{name}", type_=_C[name].type)))
+            for name in NO_POSITION
+        }
+        recording = update(IMAGES).where(_C.id == OF_IMAGE, is_improved)
+        recording = recording.values(version=_C.version + 1, read_due_at=None, **position)
         self._recording = database.prepared(recording.returning(_C.id))
         counting = update(IMAGES).where(_C.id == OF_IMAGE, _C.pages.is_(None), ~_C.deleted)
-        counting = counting.values(version=_C.version + 1, read_due_at=case((_C.embedded.is_(None), _C.read_due_at)))
+        counting = counting.values(version=_C.version + 1)
         self._counting = database.prepared(counting.returning(_C.id))
         self._telling_jobs = database.prepared(telling_jobs(database))
         image_ids = bindparam("of_images", type_=_C.id.type, expanding=True)
@@ -55,9 +65,10 @@ class EmbeddedStore(SlottedStore):
 
     @changes
     async def record_embedded(self, found: Mapping[UUID, Embedded]) -> list[UUID]:
-        """Stores the facts of those images that have none yet, ends their requests, and returns their ids.
+        """Stores the facts of those images that have none yet, or those of a less thorough reading.
 
-        It writes no event. A power failure may undo it, until a later write commits.
+        It ends their requests, and returns their ids. It writes no event.
+        A power failure may undo it, until a later write commits.
         """
         changed_ids: list[UUID] = []
         if len(found) > 1:
@@ -68,16 +79,14 @@ class EmbeddedStore(SlottedStore):
 
     @changes
     async def record_pages(self, image_id: UUID, pages: int) -> None:
-        """Stores the number of pages of an image that lacks it. That ends its request, unless it lacks its facts too.
-
-        It writes no event.
-        """
+        """Stores the number of pages of an image that lacks it. It writes no event."""
         await self._db.run(partial(self._record_pages, image_id, pages))
 
     @changes
-    async def request_readings(self, image_ids: Collection[UUID]) -> None:
-        """Asks the workers to read those of the files that lack their facts or pages, and aren't requested."""
-        requesting = update(IMAGES).where(_IS_UNREAD | _HAS_UNCOUNTED_PAGES, _C.read_due_at.is_(None))
+    async def request_readings(self, image_ids: Collection[UUID], wanted: Thoroughness) -> None:
+        """Asks the workers to read those of the files that lack their pages or the `wanted` reading."""
+        is_lacking = _is_read_less_than(wanted.value) | _HAS_UNCOUNTED_PAGES
+        requesting = update(IMAGES).where(is_lacking, _C.read_due_at.is_(None))
         requesting = requesting.where(_C.original_deleted_at.is_(None))
         requesting = requesting.values(read_due_at=self._db.current_time()).returning(_C.id)
         free = self._among_free(requesting, select(_C.id).where(_C.id.in_(image_ids)))
@@ -101,7 +110,7 @@ class EmbeddedStore(SlottedStore):
 
     @changes
     async def give_up_reading(self, image_id: UUID) -> None:
-        """Ends a request, and leaves the image without facts."""
+        """Ends a request, and leaves the image's facts as they are."""
         await self._db.execute(update(IMAGES).where(_C.id == image_id).values(read_due_at=None))
 
     def _among_free(self, change: Update, ids: Select[tuple[UUID]]) -> Update:
@@ -120,7 +129,9 @@ class EmbeddedStore(SlottedStore):
 
     def _record(self, image_id: UUID, embedded: Embedded) -> Steps[list[UUID]]:
         image = {"of_image": image_id}
-        if not (yield self._recording, image | embedded_columns(embedded)):
+        columns = embedded_columns(embedded)
+        position = {f"found_{name}": columns.pop(name) for name in NO_POSITION}
+        if not (yield self._recording, image | columns | position | {"thoroughness": embedded.thoroughness.value}):
             return []
         yield self._telling_jobs, image
         return [image_id]

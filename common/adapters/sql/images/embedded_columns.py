@@ -8,7 +8,7 @@ text has a tab, and no searched word has one. `taken_at` sorts by code point.
 from itertools import zip_longest
 
 from common.adapters.sql.columns import Row
-from common.domain.images.embedded import NOTHING_EMBEDDED, Embedded, Position
+from common.domain.images.embedded import Embedded, Position, Thoroughness
 from common.domain.images.fact_filter import Fact, FactFilter
 
 _TEXTS = ("title", "caption", "creator", "credit", "copyright")
@@ -16,22 +16,20 @@ _TEXTS = ("title", "caption", "creator", "credit", "copyright")
 FIRST_KEYWORD = len(_TEXTS) + 1
 _WORDS = ("headline", "place")
 
+# The position goes with the original.
+NO_POSITION = {"latitude": None, "longitude": None}
+
 
 def embedded_columns(embedded: Embedded | None) -> dict[str, str | float | None]:
-    facts = embedded or NOTHING_EMBEDDED
+    facts = embedded or Embedded()
     return {
         "embedded": None if embedded is None else _joined(facts, _TEXTS, *facts.keywords),
         "embedded_words": _joined(facts, _WORDS) or None,
         "camera": facts.camera or None,
         "taken_at": facts.taken_at or None,
-        **position_columns(facts.position),
-    }
-
-
-def position_columns(position: Position | None) -> dict[str, float | None]:
-    return {
-        "latitude": position.latitude if position else None,
-        "longitude": position.longitude if position else None,
+        "latitude": facts.position.latitude if facts.position else None,
+        "longitude": facts.position.longitude if facts.position else None,
+        "read_thoroughness": facts.thoroughness.value or None,
     }
 
 
@@ -60,6 +58,8 @@ def to_embedded(row: Row) -> Embedded | None:
         camera=row["camera"] or "",
         position=None if row["latitude"] is None else Position(row["latitude"], row["longitude"]),
         taken_at=row["taken_at"] or "",
+        # A later release may write a higher number.
+        thoroughness=Thoroughness(min(row["read_thoroughness"] or 0, Thoroughness.FULL)),
     )
 
 

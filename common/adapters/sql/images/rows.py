@@ -18,6 +18,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidation, write_invalidations
 from common.adapters.sql.images.changing.deletions import deletion_rows, inserting_deletions
 from common.adapters.sql.images.conversions import new_rendition_row, to_image, to_images, to_jobs, to_upload
+from common.adapters.sql.images.embedded_columns import NO_POSITION
 from common.adapters.sql.images.joins import of_image, select_images, select_jobs
 from common.adapters.sql.images.keys.closed_files import remember_deleted
 from common.adapters.sql.images.locks import locking
@@ -215,7 +216,7 @@ async def delete_locked(
     await connection.execute(inserting_deletions(db), deletion_rows(db, deletions, due_in))
 
     # Only now, because its trigger withdraws the events of renditions that ended while this waited for them.
-    marking = update(IMAGES).where(_I.id == OF_IMAGE).values(deleted=True, updated_at=db.current_time())
+    marking = update(IMAGES).where(_I.id == OF_IMAGE).values(deleted=True, updated_at=db.current_time(), **NO_POSITION)
     await connection.execute(marking, [{"of_image": each.image.id, "version": each.image.version} for each in deleted])
 
     if copy_ids := [each.image.id for each in deleted if each.image.is_copy]:

@@ -105,6 +105,7 @@ class ImageRow(SQLModel, table=True):
     placeholder_is_final: bool | None
 
     # What the file says about itself. `embedded` is null until that was read, and embedded_columns.py has its form.
+    # `read_thoroughness` is null if an earlier release has read it.
     # From `read_due_at` on, a worker should read the file.
     embedded: str | None = Field(sa_type=Text)
     embedded_words: str | None = Field(sa_type=Text)

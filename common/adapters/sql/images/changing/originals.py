@@ -8,7 +8,7 @@ Each new deletion gives the image a new version, so none can have removed it sin
 from collections.abc import Collection, Mapping, Sequence
 from uuid import UUID
 
-from sqlalchemy import select, tuple_, update
+from sqlalchemy import case, select, tuple_, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import Row
@@ -16,12 +16,14 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.adding.owner_limits import check_quota
 from common.adapters.sql.images.changing.deletions import deletion_rows, inserting_deletions
 from common.adapters.sql.images.conversions import to_jobs, to_upload
+from common.adapters.sql.images.embedded_columns import NO_POSITION
 from common.adapters.sql.images.hiding.takedown_traces import marks_in_use
 from common.adapters.sql.images.locks import locking, locking_free
 from common.adapters.sql.images.rows import changed_image, read_images, set_columns
 from common.adapters.sql.images.tables import DELETIONS, IMAGES, RENDITIONS
 from common.adapters.sql.index_order import unindexed
 from common.domain.images.deletion import DELETION_GRACE, ORIGINAL_DELETION_LEASE, Deletion
+from common.domain.images.embedded import Thoroughness
 from common.domain.images.image import Image
 from common.domain.images.original_deletion import DeletedOriginals, Obstacle, obstacle_in
 from common.errors import Unavailable
@@ -33,6 +35,11 @@ _EXISTING = select(IMAGES).where(~_C.deleted)
 _WITHOUT_ORIGINAL = locking(_EXISTING.where(_C.original_deleted_at.is_not(None)))
 _ONE_DELETION = select(_D.id).where(_D.original_of == _C.id).correlate(IMAGES).limit(1)
 _IS_BEING_DELETED = _ONE_DELETION.scalar_subquery().is_not(None).label("is_being_deleted")
+# Lets `read-embedded` bring back the position that went with an original.
+_WITHOUT_POSITION = case(
+    (_C.read_thoroughness > Thoroughness.WITHOUT_POSITION.value, Thoroughness.WITHOUT_POSITION.value),
+    else_=_C.read_thoroughness,
+)
 
 
 class OriginalStore(SlottedStore):
@@ -120,7 +127,11 @@ class OriginalStore(SlottedStore):
                 detail = "This image has changed during the upload of its original. Upload it again."
                 raise Unavailable("database", "an image has changed during its original's upload", detail)
             await check_quota(connection, row["owner"], row["size_bytes"], max_stored_bytes)
-            restored = {"original_deleted_at": None, "original_restored_at": self._db.current_time()}
+            restored = {
+                "original_deleted_at": None,
+                "original_restored_at": self._db.current_time(),
+                "read_thoroughness": _WITHOUT_POSITION,
+            }
             return await changed_image(self._db, connection, image_id, restored)
 
     async def _delete_locked(self, connection: AsyncConnection, rows: Sequence[Row], outcome: DeletedOriginals) -> None:
@@ -130,7 +141,7 @@ class OriginalStore(SlottedStore):
         if not allowed:
             return
         image_ids = [row["id"] for row in allowed]
-        deleted = {"original_deleted_at": self._db.current_time(), "read_due_at": None}
+        deleted = {"original_deleted_at": self._db.current_time(), "read_due_at": None, **NO_POSITION}
         await set_columns(self._db, connection, image_ids, deleted)
         outcome.deletions += await self._add_deletions(connection, allowed)
         outcome.images += await read_images(connection, image_ids)
