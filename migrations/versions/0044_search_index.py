@@ -2,10 +2,13 @@
 
 Only triggers write `image_texts`, and they follow earlier programs too.
 
+Revision 0082 changes what they write, and has that SQL.
+
 Where the database has no trigrams, the table stays empty. common/adapters/sql/images/listing/search_index.py reads it.
 """
 # ruff: noqa: S608 - all SQL is put together from constants
 
+from types import ModuleType
 from uuid import UUID
 
 import sqlalchemy as sa
@@ -18,17 +21,15 @@ revision = "0044"
 down_revision = "0043"
 
 _METADATA = r"replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020')"
+_POSTGRES_ALT = f"""CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST({_METADATA} AS json) ->> 'alt' END"""
+_SQLITE_ALT = f"CASE WHEN json_valid(NEW.metadata_json) THEN json_extract({_METADATA}, '$.alt') END"
 _TEXT = (
     "NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' "
     "|| coalesce(NEW.tags, '') || ' ' || coalesce({}, '')"
 )
 # From revision 0071 on.
 _EMBEDDED = " || coalesce(' ' || nullif(NEW.embedded, ''), '')"
-_POSTGRES_TEXT = _TEXT.format(
-    f"""CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST({_METADATA} AS json) ->> 'alt' END"""
-)
-_SQLITE_TEXT = _TEXT.format(f"CASE WHEN json_valid(NEW.metadata_json) THEN json_extract({_METADATA}, '$.alt') END")
-# `searched_form` and `compared_name`. The second case covers `stacked_marks`, which depends on Python's version.
+# `stored_form` and `compared_name`. The second case covers `stacked_marks`, which depends on Python's version.
 _POSTGRES_FORMS = (
     r"""CASE WHEN octet_length(given) = length(given) THEN upper(given)
     WHEN given ~ '[^\x01-\u02ff\u0400-\u0482\u0e01-\u0e30\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]{31}"""
@@ -98,7 +99,7 @@ def _index_postgres() -> bool:
     if context.is_offline_mode() or not op.get_bind().scalar(
         sa.text("SELECT to_regproc('images_texts_added') IS NOT NULL")
     ):
-        create_triggers()
+        create_triggers(since_0082=_has_words())
     online.in_batches("images", _copy_texts)
     # Each search reads all pending entries, so their list is kept short (in kB).
     column = sa.text(f"forms {schema}.gin_trgm_ops")
@@ -111,7 +112,7 @@ def _index_postgres() -> bool:
 
 def _copy_texts(first: UUID, last: UUID) -> None:
     # Without the lock, the text of an image that is deleted meanwhile would stay.
-    insert = _insert("FROM images AS NEW", "AND id BETWEEN :first AND :last FOR SHARE")
+    insert = insert_texts("FROM images AS NEW", "AND id BETWEEN :first AND :last FOR SHARE", since_0082=_has_words())
     op.get_bind().execute(sa.text(insert), {"first": first, "last": last})
 
 
@@ -122,10 +123,12 @@ def _index_sqlite() -> None:
         if "no such" not in str(error.orig):
             raise
         return
-    create_triggers()
-    op.execute(_insert("FROM images AS NEW"))
-    forms = "searched_form(given) || ' ' || (SELECT compared_name(filename) FROM images WHERE id = image_id)"
-    op.execute(f"UPDATE image_texts SET forms = {forms}, given = NULL WHERE forms IS NULL")
+    since_0082 = _has_words()
+    create_triggers(since_0082=since_0082)
+    op.execute(insert_texts("FROM images AS NEW", since_0082=since_0082))
+    normalize_on_sqlite()
+    if since_0082:
+        op.execute(_tidy_forms().ADD_COPY_ON_SQLITE)
     op.execute("INSERT INTO image_trigrams (image_trigrams) VALUES ('rebuild')")
     add = "INSERT INTO image_trigrams (rowid, forms) SELECT NEW.number, NEW.forms WHERE NEW.forms NOTNULL;"
     remove = (
@@ -136,22 +139,49 @@ def _index_sqlite() -> None:
         op.execute(f"CREATE TRIGGER image_texts_{event} AFTER {event} ON image_texts BEGIN {body} END")
 
 
-def _insert(source: str = "", batch: str = "") -> str:
+def normalize_on_sqlite() -> None:
+    forms = "stored_form(given) || ' ' || (SELECT compared_name(filename) FROM images WHERE id = image_id)"
+    op.execute(f"UPDATE image_texts SET forms = {forms}, given = NULL WHERE forms IS NULL")
+
+
+def insert_texts(source: str = "", batch: str = "", *, since_0082: bool) -> str:
     """On SQLite, it calls no function of ours, so that any program can still write to the file."""
-    embedded = _EMBEDDED if _has_embedded() else ""
-    if online.is_postgres():
-        text = f'({_POSTGRES_TEXT}{embedded}) COLLATE "C"'
-        values = f"{_POSTGRES_FORMS}, NULL"
-        end = "OFFSET 0) AS texts ON CONFLICT DO NOTHING"
-    else:
-        text = _SQLITE_TEXT + embedded
-        end = "LIMIT -1 OFFSET 0)"
-        values = f"CASE WHEN {_IS_ASCII} THEN upper(given) END, CASE WHEN NOT {_IS_ASCII} THEN given END"
+    rows = select_texts(source, batch, since_0082=since_0082)
+    if not online.is_postgres():
+        return f"INSERT INTO image_texts (image_id, owner, forms, given) {rows}"
+    forms = _tidy_forms().WITH_COPY_ON_POSTGRES if since_0082 else "forms"
     return f"""
-    INSERT INTO image_texts (image_id, owner, forms, given) SELECT id, owner, {values}
+    INSERT INTO image_texts (image_id, owner, forms) SELECT id, owner, {forms}
+    FROM ({rows} OFFSET 0) AS normalized ON CONFLICT DO NOTHING"""
+
+
+def select_texts(source: str, batch: str, *, since_0082: bool) -> str:
+    """Selects the `id`, `owner` and `forms` of images, and on SQLite also `given`."""
+    alt = _POSTGRES_ALT if online.is_postgres() else _SQLITE_ALT
+    text = _TEXT.format(alt) + (_EMBEDDED if _has_embedded() else "")
+    if since_0082:
+        text = _tidy_forms().joined_texts(alt)
+    if online.is_postgres():
+        text = f'({text}) COLLATE "C"'
+        values = f"{_POSTGRES_FORMS} AS forms"
+        end = "OFFSET 0) AS texts"
+    else:
+        end = "LIMIT -1 OFFSET 0)"
+        values = (
+            f"CASE WHEN {_IS_ASCII} THEN upper(given) END AS forms, CASE WHEN NOT {_IS_ASCII} THEN given END AS given"
+        )
+    return f"""SELECT id, owner, {values}
     FROM (SELECT NEW.id AS id, NEW.owner AS owner, NEW.filename AS filename,
     {text} AS given
     {source} WHERE {_is_image()} {batch} {end}"""
+
+
+def _tidy_forms() -> ModuleType:
+    return context.script.get_revision("0082").module
+
+
+def _has_words() -> bool:
+    return online.has_column("images", "embedded_words")
 
 
 def _has_further_rows() -> bool:
@@ -167,22 +197,24 @@ def _is_image() -> str:
     return "NEW.upload_id IS NULL AND NOT NEW.deleted" if _has_further_rows() else "NOT NEW.deleted"
 
 
-def create_triggers() -> None:
-    """Revisions 0061 and 0071 call this too, for their new columns."""
+def create_triggers(*, since_0082: bool = False) -> None:
+    """Revisions 0061, 0071 and 0082 call this too, for their new columns."""
     watched: tuple[str, ...] = (*_WATCHED, "upload_id") if _has_further_rows() else _WATCHED
-    if _has_embedded():
-        watched = (*watched, "embedded")
-    add = _insert() + ";"
+    facts = ["embedded"] if _has_embedded() else []
+    if since_0082:
+        facts = ["embedded", "embedded_words"]
+    add = insert_texts(since_0082=since_0082) + ";"
+    if since_0082 and not online.is_postgres():
+        add += f"{_tidy_forms().ADD_COPY_ON_SQLITE} AND image_id = NEW.id;"
     remove = "DELETE FROM image_texts WHERE image_id = OLD.id;"
     differs = "IS DISTINCT FROM" if online.is_postgres() else "IS NOT"
     changes = [f"OLD.{name} {differs} NEW.{name}" for name in watched]
-    if _has_embedded():
-        # Most photos have only a date, which adds no text.
-        changes[-1] = "coalesce(OLD.embedded, '') <> coalesce(NEW.embedded, '')"
+    # Most photos have only a date, which adds no text.
+    changes += [f"coalesce(OLD.{name}, '') <> coalesce(NEW.{name}, '')" for name in facts]
     is_changed = " OR ".join(changes)
     cases = (
         ("INSERT", _is_image(), add),
-        (f"UPDATE OF {', '.join(watched)}", is_changed, remove + add),
+        (f"UPDATE OF {', '.join([*watched, *facts])}", is_changed, remove + add),
         ("DELETE", _is_image().replace("NEW", "OLD"), remove),
     )
     for name, (event, condition, body) in zip(_TRIGGERS, cases, strict=True):

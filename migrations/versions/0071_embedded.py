@@ -32,7 +32,7 @@ def upgrade() -> None:
     if not online.has_column("images", "embedded"):
         for name, kind in _COLUMNS.items():
             op.add_column("images", sa.Column(name, kind))
-        if _has_search_triggers():
+        if has_search_triggers():
             _search_index().drop_triggers()
             _search_index().create_triggers()
     for name, (columns, condition) in _INDEXES.items():
@@ -41,7 +41,7 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    has_search_triggers = _has_search_triggers()
+    has_triggers = has_search_triggers()
     # This takes the texts out of the search index.
     op.execute("UPDATE images SET embedded = '' WHERE embedded <> ''")
     _search_index().drop_triggers()
@@ -49,11 +49,11 @@ def downgrade() -> None:
         op.drop_index(name, "images")
     for name in _COLUMNS:
         op.drop_column("images", name)
-    if has_search_triggers:
+    if has_triggers:
         _search_index().create_triggers()
 
 
-def _has_search_triggers() -> bool:
+def has_search_triggers() -> bool:
     """A database without trigrams has none."""
     if context.is_offline_mode():
         return True

@@ -8,6 +8,7 @@ from itertools import product
 import pytest
 
 from common.adapters.sql.images.listing import search_index
+from common.adapters.sql.images.listing.search_forms import required_parts
 from common.domain.images.label_checks import folded
 from common.domain.images.list_filter import ListFilter
 from common.domain.images.search_text import searched_form
@@ -65,6 +66,47 @@ async def test_quotes_keep_words_together_and_commas_only_separate(world):
     for q in ("Lee, Ann", '"ann lee', '"ann"; "lee"'):
         assert await listed(world, q=q) == [annan, ann], q
     assert await listed(world, q='"news port"') == []
+
+
+async def test_the_end_of_a_sentence_and_commas_without_a_space_are_no_part_of_a_word(world):
+    one = await added(world.images, filename="Ann Lee 1.5.jpg", tags=("北京", "雪景"))
+    await added(world.images, filename="Lee Anna 15 jpg", tags=("北京",))
+
+    for q in ("北京\uff0c雪景", "雪景、北京。", "「ann lee」、北京", '"ann lee".', "¿1.5?", "雪景!", "5.jpg.", ".jpg"):
+        assert await listed(world, q=q) == [one], q
+    for q in ("?", "、", '"北京、雪景"'):
+        assert await listed(world, q=q) == [], q
+
+
+UNTIDY = {
+    "Ann\nLee": "ann lee",
+    "Bob \r\n Ray": "bob ray",
+    "Cy  Ode": "cy ode",
+    "Di\tFox": "di fox",
+    "Éva\u00a0\u2028Kun": "eva kun",
+    "Groß \u200b\nEck": "gross eck",
+    "Marie\u2011Claire": "marie-claire",
+    "1939-45": "1939\u201345",
+    "Donau\u00addampf\u200eer": "donaudampfer",
+    "Seeweg": "see\u2060weg",
+}
+
+
+async def test_white_space_dashes_and_invisible_signs_hide_no_word(images):
+    for text, word in UNTIDY.items():
+        named = await added(images, filename=text)
+        described = await added(images, metadata={"alt": text})
+
+        page = await images.page(ListFilter(words=[word]), before=None, limit=9)
+
+        assert {each.id for each in page} == {named, described}, text
+    for word in ("annlee", "marie claire", "donau dampfer"):
+        assert await images.page(ListFilter(words=[word]), before=None, limit=9) == [], word
+
+
+def test_the_index_is_not_asked_for_a_sigma():
+    """PostgreSQL 18 with ICU would look for a final one, which Θεσσαλονίκη doesn't have."""
+    assert required_parts(["Θεσ"]) == [searched_form("Θε")]
 
 
 async def test_accents_width_and_the_kind_of_apostrophe_are_ignored(images):

@@ -23,8 +23,13 @@ MAX_METADATA_LEVELS = 8
 LONGEST_KEY = 512
 LONGEST_SEARCH = 255
 MAX_WORDS = 16
-_QUOTES = '"“”„«»'
-_PHRASE_OR_WORD = re.compile(rf"[{_QUOTES}][^{_QUOTES}]+[{_QUOTES}][,;]?(?!\S)|\S+")
+_QUOTES = '"“”„«»「」『』'
+# The commas, semicolons, full stops and marks of Chinese, Japanese and Arabic, which need no space after them.
+_SEPARATORS = "\u3001\u3002\uff01\uff0c\uff1a\uff1b\uff1f\uff61\uff64\u060c\u061b\u061f"
+_BEFORE_WORD = f"{_QUOTES},;¿¡ "
+_AFTER_WORD = f"{_QUOTES},;.?!:…\uff0e\u0964\u06d4 "
+_IN_WORD = rf"[^\s{_SEPARATORS}]"
+_PHRASE_OR_WORD = re.compile(rf"[{_QUOTES}][^{_QUOTES}]+[{_QUOTES}][,;.?!:…]*(?!{_IN_WORD})|{_IN_WORD}+")
 # Unicode's normal form NFC composes at most this many characters into one.
 _MAX_COMPOSED = 4
 # `str.lower` can spell these letters in a second way: İ becomes an i with a combining dot, and Σ becomes ς at the end
@@ -92,14 +97,15 @@ def checked_window(public_from: str | None, public_until: str | None) -> Window:
 
 
 def checked_words(search: str) -> tuple[str, ...]:
-    """Splits a search at white space, and returns its words, each once.
+    """Splits a search at white space and _SEPARATORS, and returns its words, each once.
 
-    Words in quotes stay together as one. Quotes and commas around a word don't belong to it.
+    Words in quotes stay together as one. Quotes and commas around a word don't belong to it, and neither does the
+    end of a sentence. A search that has only such signs looks for them.
     """
     if len(search) > LONGEST_SEARCH:
         raise InvalidParameter("q", f"may have {LONGEST_SEARCH} characters")
-    given = (" ".join(each.split()) for each in _PHRASE_OR_WORD.findall(search))
-    words = tuple(dict.fromkeys(each.strip(f"{_QUOTES},; ") or each for each in given))
+    given = (" ".join(each.split()) for each in _PHRASE_OR_WORD.findall(search) or search.split())
+    words = tuple(dict.fromkeys(each.lstrip(_BEFORE_WORD).rstrip(_AFTER_WORD) or each for each in given))
     if len(words) > MAX_WORDS or any(map(_FORBIDDEN_CHARACTER.search, words)):
         raise InvalidParameter("q", f"may have {MAX_WORDS} words, and no control characters")
     return words

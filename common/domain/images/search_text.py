@@ -1,6 +1,6 @@
 """The form in which a search compares its words with an image's texts.
 
-It ignores case, accents, width and the kind of apostrophe.
+It ignores case, accents, width, the kind of apostrophe, dash or white space, and signs that nobody sees.
 
 common/adapters/sql/images/listing/search.py does the same in PostgreSQL's SQL, with the patterns from here.
 """
@@ -19,6 +19,13 @@ ACUTE = "\u00b4"
 # Capitals and signs that normalizing leaves as they are.
 _LETTERS = {"Ø": "O", "Ł": "L", "Đ": "D", "Ħ": "H", "ẞ": "SS", "Æ": "AE", "Œ": "OE"}
 REPLACED = _LETTERS | dict.fromkeys("\u2018\u2019\u02bc\u2032", "'")
+# Patterns for text that is normalized already. The last one leaves out the tab, which separates an image's texts.
+_DASHES = r"[\u058a\u05be\u2010\u2012-\u2015\u2043\u2212\u2e17\u2e3a\u2e3b]"
+_INVISIBLE = r"[\u00ad\u061c\u180e\u200b-\u200f\u202a-\u202e\u2060-\u2064\u2066-\u2069\ufe00-\ufe0f\ufeff]+"
+_BREAKS = r"\n-\r\u001c-\u001f\u0085\u1680\u2028\u2029"
+_SPACES = f"[ {_BREAKS}]{{2,}}|[{_BREAKS}]"
+# What replaces each pattern, in this order.
+TIDIED = {_DASHES: "-", _INVISIBLE: "", _SPACES: " "}
 
 
 @cache
@@ -46,7 +53,15 @@ def _may_be_mark(character: str) -> bool:
 
 
 def searched_form(text: str) -> str:
-    """Returns the text in capitals, without accents.
+    """Returns the `stored_form` with plain hyphens and single spaces, and without invisible signs."""
+    text = stored_form(text)
+    for pattern, new in TIDIED.items():
+        text = _compiled(pattern).sub(new, text)
+    return text
+
+
+def stored_form(text: str) -> str:
+    """Returns the text in capitals, without accents, as the search index has it.
 
     It takes linear time.
     """

@@ -41,6 +41,7 @@ PIECES = [
     "l\u2019été",
 ]
 PIECES += ["t d", "red  hat", "a\u00a0b", "😀", "ß"]
+PIECES += ["Ann\r\n Lee", "x\ty", "Marie\u2011Claire", "Do\u00adnau"]
 PIECES += ["ƛɤx", "Łódź", "\uff21\uff22\ufb01", "ab\ufdfacd", "ab" + "\u20d0" * 31 + "cd"]
 REFUSE = """CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql \
 AS $$ BEGIN RAISE insufficient_privilege; END $$;

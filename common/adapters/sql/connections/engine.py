@@ -22,7 +22,7 @@ from common.adapters.sql.connections.postgres_url import read_url
 from common.adapters.sql.connections.sqlite_files import check_version
 from common.adapters.sql.images.embedded_columns import stored_has_fact
 from common.domain.images.label_checks import compared_name
-from common.domain.images.search_text import searched_form
+from common.domain.images.search_text import searched_form, stored_form
 from common.errors import Unavailable, WrongConfiguration
 
 # These mean that the program or its data is wrong, so trying again wouldn't help.
@@ -43,7 +43,7 @@ REFRESH_SCHEMA = "SELECT 1 FROM sqlite_master LIMIT 0"
 _NORMALIZE_TEXTS = """
     CREATE TEMP TRIGGER normalize_texts AFTER INSERT ON main.image_texts WHEN NEW.forms IS NULL BEGIN
         UPDATE image_texts SET given = NULL,
-            forms = searched_form(given) || ' ' || (SELECT compared_name(filename) FROM images WHERE id = NEW.image_id)
+            forms = stored_form(given) || ' ' || (SELECT compared_name(filename) FROM images WHERE id = NEW.image_id)
         WHERE number = NEW.number;
     END"""
 
@@ -129,6 +129,7 @@ def configure_sqlite(connection: Any) -> None:
     connection.create_function("compared_name", 1, compared_name, deterministic=True)
     connection.create_function("has_fact", 3, stored_has_fact, deterministic=True)
     connection.create_function("searched_form", 1, searched_form, deterministic=True)
+    connection.create_function("stored_form", 1, stored_form, deterministic=True)
     cursor = connection.cursor()
     # FULL: a commit has reached the disk when it returns. WAL alone would write it later.
     cursor.execute("PRAGMA synchronous = FULL")

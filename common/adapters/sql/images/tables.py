@@ -334,8 +334,10 @@ class TextRow(SQLModel, table=True):
 
     Triggers write these rows: see migrations/versions/0044_search_index.py.
 
-    `forms`: its `searched_form`, and the file's `compared_name`. While that is null, the image is a candidate in every
-    search. Only SQLite uses `number`, for its index, and `given`, for text that Python has yet to normalize.
+    `forms`: its `stored_form`, the file's `compared_name`, and its `searched_form` if that differs. While it is null,
+    the image is a candidate in every search.
+
+    Only SQLite uses `number`, for its index, and `given`, for text that Python has yet to normalize.
     """
 
     __tablename__ = "image_texts"

@@ -49,4 +49,6 @@ def any_spelling(word: str) -> str:
     for form in word:
         letters = plain_letters().get(form, form)
         pattern += "[" + "".join(rf"\U{ord(letter):08x}" for letter in letters) + "]"
+        if form == " ":
+            pattern += "+"
     return pattern

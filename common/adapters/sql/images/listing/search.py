@@ -1,4 +1,4 @@
-"""The SQL conditions that find text in an image's file name, key, tags, alt text and caption.
+"""The SQL conditions that find text in an image's file name, key, tags, alt text and embedded texts.
 
 Both sides are normalized before they are compared: a file name as `compared_name` does it, and words as `searched_form`
 does it ("Café" becomes "CAFE"). Every way to normalize in this module must agree with those two Python functions. A
@@ -34,11 +34,13 @@ from common.adapters.sql.images.listing.plain_letters import any_spelling, not_p
 from common.adapters.sql.images.listing.search_forms import has_parts, like_pattern, required_parts
 from common.adapters.sql.images.tables import IMAGES, TEXTS
 from common.domain.images.label_checks import compared_name
-from common.domain.images.search_text import ACCENTS, ACUTE, REPLACED, searched_words, stacked_marks
+from common.domain.images.search_text import ACCENTS, ACUTE, REPLACED, TIDIED, searched_words, stacked_marks
 
 _C = IMAGES.c
 # An image in the trash is found by the key that it gets back.
 _ANY_KEY = func.coalesce(_C.key, _C.trashed_key)
+# The white space of ASCII that `searched_form` changes.
+_UNTIDY_SPACES = ("  ", *"\n\v\f\r\x1c\x1d\x1e\x1f")
 
 
 def name_contains(name: str, *, is_postgres: bool) -> ColumnElement[bool]:
@@ -59,20 +61,21 @@ def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]
     if not is_postgres:
         # Parsing the JSON costs less than normalizing all of it in Python.
         metadata = case((~_is_ascii(metadata, is_postgres=False), _alt(is_postgres=False)), else_=metadata)
-    stored = _joined(_C.filename, _ANY_KEY, _C.tags, metadata, _C.embedded)
+    stored = _joined(_C.filename, _ANY_KEY, _C.tags, metadata, _C.embedded, _C.embedded_words)
     may_match = contains(stored, [_longest_unescaped_part(word) for word in words])
     if parts:
         in_forms = select(has_parts(parts)).where(TEXTS.c.image_id == _C.id).correlate(IMAGES).scalar_subquery()
         may_match = func.coalesce(in_forms, may_match)
 
-    parsed = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres), _C.embedded)
+    name, alt = (_replaced(text, {"\t": " "}) for text in (_C.filename, _alt(is_postgres=is_postgres)))
+    parsed = _joined(name, _ANY_KEY, _tags(), alt, _C.embedded, _C.embedded_words)
     # Unlike AND, CASE fixes the order of the checks.
     return case((may_match, contains(parsed, words)), else_=false())
 
 
 def _longest_unescaped_part(word: str) -> str:
-    """Returns the longest part of the word without a quote or a backslash, which JSON would escape."""
-    return max(re.split(r'["\\]', word), key=len)
+    """Returns the longest part of the word without a quote, a backslash or white space, which JSON may escape."""
+    return max(re.split(r'["\\ ]', word), key=len)
 
 
 def _joined(*texts: ColumnElement[str]) -> ColumnElement[str]:
@@ -121,7 +124,7 @@ def _contains_on_postgres(text: ColumnElement[str], words: Sequence[str]) -> Col
     spellings = all_(literal([any_spelling(word) for word in words], ARRAY(Text)))
     is_plain = ~text.regexp_match(not_plain())
     found = case(
-        (_is_ascii(text, is_postgres=True), func.upper(text, type_=Text).like(like_patterns)),
+        (_needs_only_capitals(text, words, is_postgres=True), func.upper(text, type_=Text).like(like_patterns)),
         (is_plain, text.bool_op("~")(spellings)),  # see plain_letters.py
         else_=_searched_form_on_postgres(text).like(like_patterns),
     )
@@ -134,15 +137,26 @@ def _searched_form_on_postgres(text: ColumnElement[str]) -> ColumnElement[str]:
     decomposed = func.normalize(unstacked, literal_column("NFKD"))
     without_accents = func.normalize(func.regexp_replace(decomposed, ACCENTS, "", "g"), type_=Text)
     capitals = func.upper(without_accents.collate("und-x-icu"), type_=Text)
-    return _replaced(capitals.collate("C"), REPLACED)
+    form = _replaced(capitals.collate("C"), REPLACED)
+    for pattern, new in TIDIED.items():
+        form = func.regexp_replace(form, pattern, new, "g", type_=Text)
+    return form
 
 
 def _contains_on_sqlite(text: ColumnElement[str], words: Sequence[str]) -> ColumnElement[bool]:
     text = _computed_once(text)
-    is_ascii = _is_ascii(text, is_postgres=False)
-    form = _computed_once(case((is_ascii, func.upper(text)), else_=func.searched_form(text, type_=Text)))
+    is_simple = _needs_only_capitals(text, words, is_postgres=False)
+    form = _computed_once(case((is_simple, func.upper(text)), else_=func.searched_form(text, type_=Text)))
     has_all = and_(*(func.instr(form, word) > written_out(0) for word in words))
     return select(has_all).scalar_subquery()
+
+
+def _needs_only_capitals(text: ColumnElement[str], words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]:
+    """The condition that the text is in ASCII, and has no white space that could hide a phrase."""
+    spaces = _UNTIDY_SPACES if any(" " in word for word in words) else ()
+    position = func.strpos if is_postgres else func.instr
+    is_tidy = (position(text, space) == written_out(0) for space in spaces)
+    return and_(_is_ascii(text, is_postgres=is_postgres), *is_tidy)
 
 
 def _computed_once(text: ColumnElement[str]) -> ColumnElement[str]:

@@ -49,8 +49,9 @@ def _is_stored_as_is(character: str) -> bool:
     """Whether `forms` is sure to spell this character as Python does.
 
     JSON escapes quotes, backslashes and control characters. And the database may follow another Unicode version, in
-    which a small letter or a newer character has a capital.
+    which a small letter or a newer character has a capital. PostgreSQL's index has small letters, and with ICU a Σ
+    becomes another one at the end of a part than within the word.
     """
     if ord(character) in _EMOJI:
         return True
-    return character not in '"\\' and unicodedata.ucd_3_2_0.category(character) not in ("Ll", "Cc", "Cn", "Cs")
+    return character not in '"\\Σ' and unicodedata.ucd_3_2_0.category(character) not in ("Ll", "Cc", "Cn", "Cs")
