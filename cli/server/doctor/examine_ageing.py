@@ -49,6 +49,7 @@ async def examine_ageing(ports: Ports, endpoints: Iterable[Endpoint], time_limit
         _check_api_keys(ports),
         _check_paused_webhooks(ports),
         _check_collation(ports),
+        _check_search_index(ports),
         *map(_check_certificate, endpoints),
     ]
     results = await asyncio.gather(*map(findings_or_nothing, examinations))
@@ -122,3 +123,15 @@ async def _check_collation(ports: Ports) -> list[Finding]:
     if others:
         advice += f" Do the same in the server's other databases, each with its own name: {', '.join(others)}."
     return [Finding(what="collation", level=Grade.WARNING, detail=detail, advice=advice)]
+
+
+async def _check_search_index(ports: Ports) -> list[Finding]:
+    name = await ports.health.doubtful_search_index()
+    if not name:
+        return []
+    detail = "the database has moved; if `pg_upgrade` did that, searches may miss words that aren't in ASCII"
+    advice = (
+        f"In that database, as its owner, run `REINDEX INDEX CONCURRENTLY {name}`. "
+        "This warning ends with `image-processor claim-bucket`."
+    )
+    return [Finding(what="search index", level=Grade.WARNING, detail=detail, advice=advice)]

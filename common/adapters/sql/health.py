@@ -15,7 +15,7 @@ from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.backlog import count_backlog
 from common.adapters.sql.jobs.dispatch import earliest_due
 from common.adapters.sql.jobs.scheduler import ONE
-from common.adapters.sql.schema.collation import databases_with_changed_collation
+from common.adapters.sql.schema.collation import databases_with_changed_collation, doubtful_search_index
 from common.domain.images.rendition import ImageStatus
 from common.ports.store_slots import SlottedStore, no_slot, reads, searches
 
@@ -70,6 +70,11 @@ class DatabaseHealth(SlottedStore):
         The names are quoted for SQL. If this database's version is current, the list is empty.
         """
         return await databases_with_changed_collation(self._db)
+
+    @reads
+    async def doubtful_search_index(self) -> str | None:
+        """Returns the search index's name, quoted for SQL, if `pg_upgrade` may have outdated it."""
+        return await doubtful_search_index(self._db)
 
     @reads
     async def has_search_index(self) -> bool:

@@ -15,6 +15,7 @@ import trustme
 from cli.server.doctor.certificates import Endpoint, tls_endpoints
 from cli.server.doctor.examine_ageing import examine_ageing
 from cli.server.doctor.finding import Grade
+from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from common.domain.accounts.api_key import ApiKey
 from common.domain.accounts.principal import Role
@@ -105,3 +106,23 @@ async def test_the_advice_repairs_a_changed_collation(database):
     finally:
         for name in names:
             await execute(database, f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")
+
+
+async def test_a_moved_database_with_icu_is_advised_to_rebuild_its_search_index(database):
+    name = f"test_{uuid4().hex}"
+    url = urlsplit(database)._replace(path=f"/{name}").geturl()
+    options = "TEMPLATE template0 ENCODING UTF8 LOCALE_PROVIDER icu ICU_LOCALE 'en'"
+    await execute(database, f"CREATE DATABASE {name} {options}")
+    try:
+        await asyncio.to_thread(upgrade, url)
+        async with opened(url) as store:
+            await store.ports["ownership"].record_place()
+        assert await warnings_of(url) == []
+
+        await execute(url, "UPDATE database_id SET place = 'earlier server'")
+        [found] = await warnings_of(url)
+
+        assert found.what == "search index"
+        await execute(url, re.findall("`(.*?)`", found.advice)[0])
+    finally:
+        await execute(database, f"DROP DATABASE {name} WITH (FORCE)")

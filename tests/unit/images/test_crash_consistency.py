@@ -672,6 +672,7 @@ READ_ONLY = {
     "ownership.has_claim",
     *("hidden_files.blocking", "images.bearing_marks", "images.takedown_traces", "renditions.linked"),
     "upkeep.known_images",
+    "health.doubtful_search_index",
     "health.has_search_index",
     "upkeep.retention_clock",
     *("retention.count_due", "retention.queued_originals"),

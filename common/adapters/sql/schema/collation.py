@@ -1,8 +1,9 @@
-"""Finds out whether PostgreSQL's library for sorting text has changed since the indexes were built."""
+"""Finds out whether PostgreSQL's rules for text have changed since the indexes were built."""
 
 from sqlalchemy import text
 
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.schema.database_id import has_left_its_place
 
 # PostgreSQL records a database's collation version since version 15.
 _IS_RECORDED = text("SELECT current_setting('server_version_num')::int >= 150000").columns()
@@ -16,6 +17,19 @@ _CHANGED_OTHERS = text(
     "SELECT quote_ident(datname) FROM pg_database WHERE datname <> current_database() AND datallowconn "
     "AND datcollversion = (SELECT datcollversion FROM pg_database WHERE datname = current_database()) ORDER BY datname"
 ).columns()
+# Trigrams follow the database's locale provider since PostgreSQL 18, and always followed libc before.
+_SEARCH_INDEX_WITHOUT_LIBC = text("""
+SELECT format('%s.image_trigrams', relnamespace::regnamespace) FROM pg_class, pg_database
+WHERE pg_class.oid = to_regclass('image_trigrams') AND datname = current_database()
+    AND to_jsonb(pg_database) ->> 'datlocprovider' <> 'c'""").columns()
+
+
+async def doubtful_search_index(db: Database) -> str | None:
+    """`pg_upgrade` keeps an index as it is. Its only trace is that the database has moved, as after a restored dump."""
+    if not db.is_postgres:
+        return None
+    name: str | None = (await db.scan(_SEARCH_INDEX_WITHOUT_LIBC)).scalar()
+    return name if name and await has_left_its_place(db) else None
 
 
 async def databases_with_changed_collation(db: Database) -> list[str]:

@@ -64,6 +64,12 @@ async def is_in_another_place(database: Database) -> bool:
     return bool(recorded != here)
 
 
+async def has_left_its_place(database: Database) -> bool:
+    """Returns whether a PostgreSQL database has a recorded place, and isn't there. It records nothing."""
+    recorded = (await database.scan(select(DATABASE_ID.c.place))).scalar()
+    return recorded is not None and recorded != await _current_place(database)
+
+
 async def record_place(database: Database) -> None:
     """Replaces the recorded place with the current one. For SQLite, see common/adapters/copied_folder.py."""
     if database.is_postgres:
