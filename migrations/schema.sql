@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0081, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0082, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -843,7 +843,10 @@ CREATE OR REPLACE FUNCTION public.images_texts_added()
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'
 AS $function$ BEGIN
-    INSERT INTO image_texts (image_id, owner, forms, given) SELECT id, owner, CASE WHEN octet_length(given) = length(given) THEN upper(given)
+    INSERT INTO image_texts (image_id, owner, forms) SELECT id, owner, CASE WHEN forms COLLATE "C" ~ U&'[\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f]|  '
+    THEN forms || chr(9) || regexp_replace(translate(forms, U&'\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f', '------------            '), '  +', ' ', 'g')
+    ELSE forms END
+    FROM (SELECT id, owner, CASE WHEN octet_length(given) = length(given) THEN upper(given)
     WHEN given ~ '[^\x01-\u02ff\u0400-\u0482\u0e01-\u0e30\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]{31}|[\ufdfa\ufdfb]'
     THEN NULL
     ELSE translate(replace(replace(replace(upper(normalize(regexp_replace(
@@ -851,17 +854,20 @@ AS $function$ BEGIN
         '[\u0300-\u036f\u1ab0-\u1aff\u1dc0-\u1dff\ufe20-\ufe2f\u0591-\u05bd\u05c1\u05c2\u064b-\u0652]+', '', 'g'
     )) COLLATE "und-x-icu"), U&'\1e9e', 'SS'), U&'\00c6', 'AE'), U&'\0152', 'OE'),
     U&'\00d8\0141\0110\0126\2018\2019\02bc\2032', 'OLDH' || repeat('''', 4))
-    || ' ' || replace(upper(normalize(lower(filename COLLATE "und-x-icu"))), U&'I\0307', 'I') END, NULL
+    || ' ' || replace(upper(normalize(lower(filename COLLATE "und-x-icu"))), U&'I\0307', 'I') END AS forms
     FROM (SELECT NEW.id AS id, NEW.owner AS owner, NEW.filename AS filename,
-    (NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, '') || coalesce(' ' || nullif(NEW.embedded, ''), '')) COLLATE "C" AS given
-     WHERE NOT NEW.deleted  OFFSET 0) AS texts ON CONFLICT DO NOTHING; RETURN NULL; END $function$;
+    (replace(NEW.filename, chr(9), chr(10)) || coalesce(chr(9) || nullif(coalesce(NEW.key, NEW.trashed_key), ''), '') || coalesce(chr(9) || nullif(NEW.tags, ''), '') || coalesce(chr(9) || nullif(replace(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, chr(9), chr(10)), ''), '') || coalesce(chr(9) || nullif(NEW.embedded, ''), '') || coalesce(chr(9) || nullif(NEW.embedded_words, ''), '')) COLLATE "C" AS given
+     WHERE NOT NEW.deleted  OFFSET 0) AS texts OFFSET 0) AS normalized ON CONFLICT DO NOTHING; RETURN NULL; END $function$;
 
 CREATE OR REPLACE FUNCTION public.images_texts_changed()
  RETURNS trigger
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'
 AS $function$ BEGIN DELETE FROM image_texts WHERE image_id = OLD.id;
-    INSERT INTO image_texts (image_id, owner, forms, given) SELECT id, owner, CASE WHEN octet_length(given) = length(given) THEN upper(given)
+    INSERT INTO image_texts (image_id, owner, forms) SELECT id, owner, CASE WHEN forms COLLATE "C" ~ U&'[\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f]|  '
+    THEN forms || chr(9) || regexp_replace(translate(forms, U&'\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f', '------------            '), '  +', ' ', 'g')
+    ELSE forms END
+    FROM (SELECT id, owner, CASE WHEN octet_length(given) = length(given) THEN upper(given)
     WHEN given ~ '[^\x01-\u02ff\u0400-\u0482\u0e01-\u0e30\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]{31}|[\ufdfa\ufdfb]'
     THEN NULL
     ELSE translate(replace(replace(replace(upper(normalize(regexp_replace(
@@ -869,10 +875,10 @@ AS $function$ BEGIN DELETE FROM image_texts WHERE image_id = OLD.id;
         '[\u0300-\u036f\u1ab0-\u1aff\u1dc0-\u1dff\ufe20-\ufe2f\u0591-\u05bd\u05c1\u05c2\u064b-\u0652]+', '', 'g'
     )) COLLATE "und-x-icu"), U&'\1e9e', 'SS'), U&'\00c6', 'AE'), U&'\0152', 'OE'),
     U&'\00d8\0141\0110\0126\2018\2019\02bc\2032', 'OLDH' || repeat('''', 4))
-    || ' ' || replace(upper(normalize(lower(filename COLLATE "und-x-icu"))), U&'I\0307', 'I') END, NULL
+    || ' ' || replace(upper(normalize(lower(filename COLLATE "und-x-icu"))), U&'I\0307', 'I') END AS forms
     FROM (SELECT NEW.id AS id, NEW.owner AS owner, NEW.filename AS filename,
-    (NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, '') || coalesce(' ' || nullif(NEW.embedded, ''), '')) COLLATE "C" AS given
-     WHERE NOT NEW.deleted  OFFSET 0) AS texts ON CONFLICT DO NOTHING; RETURN NULL; END $function$;
+    (replace(NEW.filename, chr(9), chr(10)) || coalesce(chr(9) || nullif(coalesce(NEW.key, NEW.trashed_key), ''), '') || coalesce(chr(9) || nullif(NEW.tags, ''), '') || coalesce(chr(9) || nullif(replace(CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST(replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020') AS json) ->> 'alt' END, chr(9), chr(10)), ''), '') || coalesce(chr(9) || nullif(NEW.embedded, ''), '') || coalesce(chr(9) || nullif(NEW.embedded_words, ''), '')) COLLATE "C" AS given
+     WHERE NOT NEW.deleted  OFFSET 0) AS texts OFFSET 0) AS normalized ON CONFLICT DO NOTHING; RETURN NULL; END $function$;
 
 CREATE OR REPLACE FUNCTION public.images_texts_removed()
  RETURNS trigger
@@ -1060,7 +1066,7 @@ CREATE TRIGGER images_tags_removed AFTER DELETE ON images FOR EACH ROW WHEN (old
 
 CREATE TRIGGER images_texts_added AFTER INSERT ON images FOR EACH ROW WHEN (NOT new.deleted) EXECUTE FUNCTION images_texts_added();
 
-CREATE TRIGGER images_texts_changed AFTER UPDATE OF owner, filename, key, trashed_key, tags, metadata_json, deleted, embedded ON images FOR EACH ROW WHEN (old.owner IS DISTINCT FROM new.owner OR old.filename IS DISTINCT FROM new.filename OR old.key IS DISTINCT FROM new.key OR old.trashed_key IS DISTINCT FROM new.trashed_key OR old.tags IS DISTINCT FROM new.tags OR old.metadata_json IS DISTINCT FROM new.metadata_json OR old.deleted IS DISTINCT FROM new.deleted OR COALESCE(old.embedded, ''::text) <> COALESCE(new.embedded, ''::text)) EXECUTE FUNCTION images_texts_changed();
+CREATE TRIGGER images_texts_changed AFTER UPDATE OF owner, filename, key, trashed_key, tags, metadata_json, deleted, embedded, embedded_words ON images FOR EACH ROW WHEN (old.owner IS DISTINCT FROM new.owner OR old.filename IS DISTINCT FROM new.filename OR old.key IS DISTINCT FROM new.key OR old.trashed_key IS DISTINCT FROM new.trashed_key OR old.tags IS DISTINCT FROM new.tags OR old.metadata_json IS DISTINCT FROM new.metadata_json OR old.deleted IS DISTINCT FROM new.deleted OR COALESCE(old.embedded, ''::text) <> COALESCE(new.embedded, ''::text) OR COALESCE(old.embedded_words, ''::text) <> COALESCE(new.embedded_words, ''::text)) EXECUTE FUNCTION images_texts_changed();
 
 CREATE TRIGGER images_texts_removed AFTER DELETE ON images FOR EACH ROW WHEN (NOT old.deleted) EXECUTE FUNCTION images_texts_removed();
 

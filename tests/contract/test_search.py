@@ -7,11 +7,14 @@ from itertools import product
 
 import pytest
 
+from common.adapters.sql.images.embedded_columns import embedded_columns
 from common.adapters.sql.images.listing import search_index
 from common.adapters.sql.images.listing.search_forms import required_parts
+from common.adapters.sql.images.tables import IMAGES as IMAGE_ROWS
+from common.domain.images.embedded import Embedded
 from common.domain.images.label_checks import folded
 from common.domain.images.list_filter import ListFilter
-from common.domain.images.search_text import searched_form
+from common.domain.images.search_text import TIDIED, searched_form
 from tests.contract.labelled_images import listed
 from tests.support.api.gateway import ADMIN, ALICE
 from tests.support.rows.builders import image
@@ -102,6 +105,25 @@ async def test_white_space_dashes_and_invisible_signs_hide_no_word(images):
         assert {each.id for each in page} == {named, described}, text
     for word in ("annlee", "marie claire", "donau dampfer"):
         assert await images.page(ListFilter(words=[word]), before=None, limit=9) == [], word
+
+
+async def test_the_index_tidies_each_character_that_a_search_tidies(images):
+    odd = [each for each in map(chr, range(0x10000)) if any(re.match(pattern, each) for pattern in TIDIED)]
+    texts = [f"a{each}b" for each in odd]
+    one = await added(images, metadata={"alt": "-".join(texts)})
+
+    page = await images.page(ListFilter(words=[searched_form("-".join(texts))]), before=None, limit=9)
+
+    assert [each.id for each in page] == [one]
+
+
+async def test_the_headline_and_the_place_are_searched_but_not_the_camera(images):
+    one = await added(images)
+    facts = Embedded(title="4711", headline="Storm hits pier", place="Tromsø, Norway", camera="Nikon D850")
+    await images.execute(IMAGE_ROWS.update().values(embedded_columns(facts)))
+
+    for word, expected in {"storm hits": [one], "tromso": [one], "nikon": [], "pier tromso": []}.items():
+        assert [each.id for each in await images.page(ListFilter(words=[word]), before=None, limit=9)] == expected
 
 
 def test_the_index_is_not_asked_for_a_sigma():

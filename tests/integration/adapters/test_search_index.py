@@ -19,6 +19,7 @@ from common.adapters.sql.images.listing import search, search_index
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS, TEXTS
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.images.list_filter import ListFilter
+from common.domain.images.search_text import stored_form
 from tests.support.rows.builders import image
 from tests.support.rows.earlier_rows import insert_row, old_row, on
 from tests.support.servers.databases import execute, opened, recorded
@@ -122,6 +123,22 @@ async def test_the_index_finds_what_a_scan_finds(url, kind, monkeypatch):
         await store.execute(RENDITIONS.delete())
         await store.execute(IMAGES.delete().where(IMAGES.c.id != ids[0]))
         assert not (await store.execute(select(TEXTS))).all()
+
+
+async def test_the_upgrade_adds_tidy_forms_and_keeps_those_that_earlier_programs_look_for(url, kind):
+    names = {"Marie\u2011Claire": "marie-claire", "Ann \n Lee": "ann lee", "Do\u00adnau": "donau", "plain": "plain"}
+    await upgrade_to(url, "0043")
+    await on(url, lambda connection: [insert_row(connection, old_row(filename=name)) for name in names])
+    await upgrade_to(url, "0081")
+
+    await asyncio.to_thread(upgrade, url)
+
+    async with opened(url) as store:
+        for name, word in names.items():
+            [found] = await store.page(ListFilter(words=[word]), before=None, limit=9)
+            assert found.filename == name
+            forms = (await store.execute(select(TEXTS.c.forms).where(TEXTS.c.image_id == found.id))).scalar()
+            assert kind == "refused" or stored_form(name) in forms
 
 
 async def test_text_from_another_program_is_found(sqlite_url, monkeypatch):
