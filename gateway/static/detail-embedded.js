@@ -37,7 +37,7 @@ function rowsOf(embedded) {
   const buttons = (name) => factsOf(embedded)[name].map((text) => searchButton(text, { facts: { [name]: text } }))
   const parts = {
     Title: [title],
-    Headline: [headline],
+    Headline: headline === title ? [] : [headline],
     Caption: [caption],
     By: buttons("creator"),
     Credit: buttons("credit"),

@@ -121,7 +121,7 @@ def test_a_camera_names_its_maker_once_and_no_serial_number(maker, model, camera
 
 def test_a_headline_is_a_fact_of_its_own():
     assert facts(iptc={TITLE: "4711", HEADLINE: "Storm"}) == Embedded(title="4711", headline="Storm")
-    assert facts(props={"p:Headline": "Storm"}) == Embedded(headline="Storm")
+    assert facts(props={"p:Headline": "Storm"}) == Embedded(title="Storm", headline="Storm")
 
 
 LOCATIONS = '<r:Bag><r:li i:Sublocation="Quay" i:City="Tromsø" i:ProvinceState="Troms" i:CountryName="Norway"/></r:Bag>'
@@ -254,6 +254,8 @@ def test_a_name_that_iptc_has_cut_is_no_correction():
         ("", "20240701 000000+0100", "2024-07-01T00:00:00+01:00", "2024-07-01T00:15:37"),
         ("+02:00", "", "2024-06-30T22:15:37Z", "2024-07-01T00:15:37+02:00"),
         ("", "", "2024-06-30T22:15:37Z", "2024-07-01T00:15:37"),
+        ("", "", "2024-06-30T22:15:00Z", "2024-07-01T00:15:37"),
+        ("+02:00", "", "2024-06-30T22:15Z", "2024-07-01T00:15:37+02:00"),
         ("+02:00", "", "2024-07-01T00:15", "2024-07-01T00:15:37+02:00"),
         ("", "", "2024-07-01T00:15+02:00", "2024-07-01T00:15:37+02:00"),
         ("", "", "2024", "2024-07-01T00:15:37"),

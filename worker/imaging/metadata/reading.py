@@ -69,7 +69,7 @@ class Metadata:
     def embedded(self, *, with_position: bool) -> Embedded:
         said = self._said
         found = Embedded(
-            title=said.first(Field.TITLE),
+            title=said.first(Field.TITLE) or said.first(Field.HEADLINE),
             headline=said.first(Field.HEADLINE),
             caption=said.first(Field.CAPTION),
             keywords=said.values(Field.KEYWORDS),

@@ -62,10 +62,13 @@ def _offset_of(copy: _Time, original: _Time) -> str:
 def _is_copy_in_utc(copy: _Time, original: _Time) -> bool:
     if copy.offset != _UTC or not original.has_hour:
         return False
+    copied, taken = datetime.fromisoformat(copy.local), datetime.fromisoformat(original.local)
+    if not copied.second:
+        taken = taken.replace(second=0)
+    offset = taken - copied
     if original.offset:
-        return datetime.fromisoformat("".join(copy)) == datetime.fromisoformat("".join(original))
-    apart = abs(datetime.fromisoformat(copy.local) - datetime.fromisoformat(original.local))
-    return apart <= _WIDEST_OFFSET and not apart % _STEP_OF_OFFSETS
+        return offset == datetime.fromisoformat("".join(original)).utcoffset()
+    return abs(offset) <= _WIDEST_OFFSET and not offset % _STEP_OF_OFFSETS
 
 
 def _parsed(text: str) -> _Time | None:
