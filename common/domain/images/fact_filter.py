@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from enum import StrEnum
 
-from common.domain.images.embedded import LONGEST_CREATOR, LONGEST_CREDIT, LONGEST_KEYWORD, Embedded, tidy
+from common.domain.images.embedded import LONGEST_CREATOR, LONGEST_CREDIT, LONGEST_KEYWORD, tidy
 from common.domain.images.label_checks import compared_tag, folded
 from common.errors import InvalidParameter
 
@@ -27,14 +27,6 @@ class FactFilter:
 
     fact: Fact
     text: str
-
-    def matches(self, embedded: Embedded) -> bool:
-        texts = {
-            Fact.KEYWORD: embedded.keywords,
-            Fact.CREDIT: [embedded.credit],
-            Fact.CREATOR: re.split(BETWEEN_NAMES, embedded.creator),
-        }
-        return compared_fact(self.text) in map(compared_fact, texts[self.fact])
 
 
 def compared_fact(text: str) -> str:

@@ -5,11 +5,12 @@ has the other texts that are searched, in the same way. They aren't JSON, so tha
 text has a tab, and no searched word has one. `taken_at` sorts by code point.
 """
 
+import re
 from itertools import zip_longest
 
 from common.adapters.sql.columns import Row
 from common.domain.images.embedded import Embedded, Position, Thoroughness
-from common.domain.images.fact_filter import Fact, FactFilter
+from common.domain.images.fact_filter import BETWEEN_NAMES, Fact, compared_fact
 
 _TEXTS = ("title", "caption", "creator", "credit", "copyright")
 # Places in `embedded` count from 1, as in SQL.
@@ -37,14 +38,14 @@ def place_of(name: str) -> int:
     return _TEXTS.index(name) + 1
 
 
-def stored_has_fact(embedded: str | None, fact: str, text: str) -> bool:
-    """`FactFilter.matches` for the column `embedded`. SQLite calls it, because its SQL can't split a text."""
-    parts = (embedded or "").split("\t")
-    named = dict(zip(_TEXTS, parts, strict=False))
-    facts = Embedded(
-        creator=named.get("creator", ""), credit=named.get("credit", ""), keywords=tuple(parts[len(_TEXTS) :])
-    )
-    return FactFilter(Fact(fact), text).matches(facts)
+def stored_has_fact(embedded: str | None, fact: str, compared: str) -> bool:
+    """Whether the column `embedded` has a `Fact`, given as `compared_fact`. SQLite's own SQL can't split a text."""
+    parts = (embedded or "").split("\t", len(_TEXTS))
+    place = FIRST_KEYWORD if fact == Fact.KEYWORD else place_of(fact)
+    texts = parts[place - 1] if place <= len(parts) else ""
+    if fact == Fact.CREATOR:
+        texts = re.sub(BETWEEN_NAMES, "\t", texts)
+    return compared in compared_fact(texts).split("\t")
 
 
 def to_embedded(row: Row) -> Embedded | None:

@@ -36,12 +36,11 @@ def fact_parts(filters: Sequence[FactFilter]) -> list[str]:
 
 
 def has_fact(wanted: FactFilter, *, is_postgres: bool) -> ColumnElement[bool]:
-    """`FactFilter.matches` in SQL."""
     is_exact: ColumnElement[bool]
     if is_postgres:
         is_exact = _has_fact_on_postgres(wanted)
     else:
-        is_exact = func.has_fact(_C.embedded, wanted.fact.value, wanted.text, type_=Boolean)
+        is_exact = func.has_fact(_C.embedded, wanted.fact.value, compared_fact(wanted.text), type_=Boolean)
     parts = fact_parts([wanted])
     if not parts:
         return is_exact
@@ -51,6 +50,7 @@ def has_fact(wanted: FactFilter, *, is_postgres: bool) -> ColumnElement[bool]:
 
 
 def _has_fact_on_postgres(wanted: FactFilter) -> ColumnElement[bool]:
+    """`stored_has_fact` in SQL."""
     texts: ColumnElement[str]
     if wanted.fact is Fact.KEYWORD:
         fields = func.string_to_array(_C.embedded, "\t", type_=ARRAY(Text))
