@@ -45,6 +45,7 @@ IPTC = {
 }
 EXIF = {"caption": "EXIF:ImageDescription", "creator": "EXIF:Artist", "copyright": "EXIF:Copyright"}
 DISAGREEING = {
+    "title": "IPTC:Headline",
     "headline": "IPTC:Headline",
     "caption": "EXIF:ImageDescription",
     "keywords": "XMP:Subject",
