@@ -284,7 +284,7 @@ async def test_sqlite_locked_for_too_long_is_unavailable_and_then_works(sqlite_u
             assert await store.get(new.id) == new
 
 
-@pytest.mark.parametrize("wanted", [{"name": "no"}, {"words": ["no"]}], ids=["name", "q"])
+@pytest.mark.parametrize("wanted", [{"name": "st"}, {"words": ["st"]}], ids=["name", "q"])
 async def test_sqlite_finds_pictures_and_takes_uploads_during_a_slow_search(sqlite_url, monkeypatch, wanted):
     searching = threading.Event()
     may_end = threading.Event()
