@@ -843,8 +843,11 @@ CREATE OR REPLACE FUNCTION public.images_texts_added()
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'
 AS $function$ BEGIN
-    INSERT INTO image_texts (image_id, owner, forms) SELECT id, owner, CASE WHEN forms COLLATE "C" ~ U&'[\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f]|  '
-    THEN forms || chr(9) || regexp_replace(translate(forms, U&'\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f', '------------            '), '  +', ' ', 'g')
+    INSERT INTO image_texts (image_id, owner, forms) SELECT id, owner, CASE WHEN forms COLLATE "C" ~ '[\u058a\u05be\u2010\u2012\u2013\u2014\u2015\u2043\u2212\u2e17\u2e3a\u2e3b\u000a\u000b\u000c\u000d\u001c\u001d\u001e\u001f\u0085\u1680\u2028\u2029\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069\u00ad\u180e\u200b\u200c\u200d\u2060\u2061\u2062\u2063\u2064\ufeff\ufe00\ufe01\ufe02\ufe03\ufe04\ufe05\ufe06\ufe07\ufe08\ufe09\ufe0a\ufe0b\ufe0c\ufe0d\ufe0e\ufe0f]|  '
+    THEN forms || chr(9) || regexp_replace(regexp_replace(regexp_replace(forms,
+        '[\u058a\u05be\u2010\u2012\u2013\u2014\u2015\u2043\u2212\u2e17\u2e3a\u2e3b]', '-', 'g'),
+        '[\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069\u00ad\u180e\u200b\u200c\u200d\u2060\u2061\u2062\u2063\u2064\ufeff\ufe00\ufe01\ufe02\ufe03\ufe04\ufe05\ufe06\ufe07\ufe08\ufe09\ufe0a\ufe0b\ufe0c\ufe0d\ufe0e\ufe0f]', '', 'g'),
+        '[\u0020\u000a\u000b\u000c\u000d\u001c\u001d\u001e\u001f\u0085\u1680\u2028\u2029]{2,}|[\u000a\u000b\u000c\u000d\u001c\u001d\u001e\u001f\u0085\u1680\u2028\u2029]', ' ', 'g')
     ELSE forms END
     FROM (SELECT id, owner, CASE WHEN octet_length(given) = length(given) THEN upper(given)
     WHEN given ~ '[^\x01-\u02ff\u0400-\u0482\u0e01-\u0e30\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]{31}|[\ufdfa\ufdfb]'
@@ -864,8 +867,11 @@ CREATE OR REPLACE FUNCTION public.images_texts_changed()
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'
 AS $function$ BEGIN DELETE FROM image_texts WHERE image_id = OLD.id;
-    INSERT INTO image_texts (image_id, owner, forms) SELECT id, owner, CASE WHEN forms COLLATE "C" ~ U&'[\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f]|  '
-    THEN forms || chr(9) || regexp_replace(translate(forms, U&'\058a\05be\2010\2012\2013\2014\2015\2043\2212\2e17\2e3a\2e3b\000a\000b\000c\000d\001c\001d\001e\001f\0085\1680\2028\2029\061c\200e\200f\202a\202b\202c\202d\202e\2066\2067\2068\2069\00ad\180e\200b\200c\200d\2060\2061\2062\2063\2064\feff\fe00\fe01\fe02\fe03\fe04\fe05\fe06\fe07\fe08\fe09\fe0a\fe0b\fe0c\fe0d\fe0e\fe0f', '------------            '), '  +', ' ', 'g')
+    INSERT INTO image_texts (image_id, owner, forms) SELECT id, owner, CASE WHEN forms COLLATE "C" ~ '[\u058a\u05be\u2010\u2012\u2013\u2014\u2015\u2043\u2212\u2e17\u2e3a\u2e3b\u000a\u000b\u000c\u000d\u001c\u001d\u001e\u001f\u0085\u1680\u2028\u2029\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069\u00ad\u180e\u200b\u200c\u200d\u2060\u2061\u2062\u2063\u2064\ufeff\ufe00\ufe01\ufe02\ufe03\ufe04\ufe05\ufe06\ufe07\ufe08\ufe09\ufe0a\ufe0b\ufe0c\ufe0d\ufe0e\ufe0f]|  '
+    THEN forms || chr(9) || regexp_replace(regexp_replace(regexp_replace(forms,
+        '[\u058a\u05be\u2010\u2012\u2013\u2014\u2015\u2043\u2212\u2e17\u2e3a\u2e3b]', '-', 'g'),
+        '[\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069\u00ad\u180e\u200b\u200c\u200d\u2060\u2061\u2062\u2063\u2064\ufeff\ufe00\ufe01\ufe02\ufe03\ufe04\ufe05\ufe06\ufe07\ufe08\ufe09\ufe0a\ufe0b\ufe0c\ufe0d\ufe0e\ufe0f]', '', 'g'),
+        '[\u0020\u000a\u000b\u000c\u000d\u001c\u001d\u001e\u001f\u0085\u1680\u2028\u2029]{2,}|[\u000a\u000b\u000c\u000d\u001c\u001d\u001e\u001f\u0085\u1680\u2028\u2029]', ' ', 'g')
     ELSE forms END
     FROM (SELECT id, owner, CASE WHEN octet_length(given) = length(given) THEN upper(given)
     WHEN given ~ '[^\x01-\u02ff\u0400-\u0482\u0e01-\u0e30\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]{31}|[\ufdfa\ufdfb]'

@@ -22,17 +22,25 @@ _BREAKS = (*range(0xA, 0xE), *range(0x1C, 0x20), 0x85, 0x1680, 0x2028, 0x2029)
 _DIRECTIONS = (0x61C, 0x200E, 0x200F, *range(0x202A, 0x202F), *range(0x2066, 0x206A))
 _JOINERS = (0xAD, 0x180E, *range(0x200B, 0x200E), *range(0x2060, 0x2065), 0xFEFF)
 _VARIATIONS = range(0xFE00, 0xFE10)
-# Each odd character becomes the one at its place in the second text, or nothing.
-_ODD = (*_DASHES, *_BREAKS, *_DIRECTIONS, *_JOINERS, *_VARIATIONS)
-_PLAIN = f"'{'-' * len(_DASHES)}{' ' * len(_BREAKS)}'"
+_INVISIBLE = (*_DIRECTIONS, *_JOINERS, *_VARIATIONS)
+_ODD = (*_DASHES, *_BREAKS, *_INVISIBLE)
 
-_ODD_ON_POSTGRES = "".join(rf"\{code:04x}" for code in _ODD)
-_IS_UNTIDY_ON_POSTGRES = f"""forms COLLATE "C" ~ U&'[{_ODD_ON_POSTGRES}]|  '"""
+
+def _one_of(codes: tuple[int, ...]) -> str:
+    return "[" + "".join(rf"\u{code:04x}" for code in codes) + "]"
+
+
+_IS_UNTIDY_ON_POSTGRES = f"""forms COLLATE "C" ~ '{_one_of(_ODD)}|  '"""
 WITH_COPY_ON_POSTGRES = f"""CASE WHEN {_IS_UNTIDY_ON_POSTGRES}
-    THEN forms || chr(9) || regexp_replace(translate(forms, U&'{_ODD_ON_POSTGRES}', {_PLAIN}), '  +', ' ', 'g')
+    THEN forms || chr(9) || regexp_replace(regexp_replace(regexp_replace(forms,
+        '{_one_of(_DASHES)}', '-', 'g'),
+        '{_one_of(_INVISIBLE)}', '', 'g'),
+        '{_one_of((ord(" "), *_BREAKS))}{{2,}}|{_one_of(_BREAKS)}', ' ', 'g')
     ELSE forms END"""
 
+# Each odd character becomes the one at its place in the second text, or nothing.
 _ODD_ON_SQLITE = f"char({', '.join(map(str, _ODD))})"
+_PLAIN = f"'{'-' * len(_DASHES)}{' ' * len(_BREAKS)}'"
 _IS_UNTIDY_ON_SQLITE = f"(instr(forms, '  ') OR forms GLOB '*[' || {_ODD_ON_SQLITE} || ']*')"
 # SQLite has neither `translate` nor patterns. Each space becomes a pair of control characters, and where two pairs
 # meet, their inner halves are removed.
