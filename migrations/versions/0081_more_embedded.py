@@ -3,6 +3,8 @@
 Earlier releases leave all of these null, which is how `read-embedded` finds the files that they have read.
 """
 
+from typing import Any
+
 import sqlalchemy as sa
 from alembic import op
 
@@ -11,7 +13,7 @@ from migrations import online
 revision = "0081"
 down_revision = "0080"
 
-_COLUMNS = (
+_COLUMNS: tuple[tuple[str, sa.types.TypeEngine[Any]], ...] = (
     ("embedded_words", sa.Text()),
     ("camera", sa.Text()),
     ("latitude", sa.Double()),
