@@ -14,7 +14,7 @@ CLOSING_FIELDS = (*Window._fields, "private")
 _CLOSING_BY_LETTERS = {name.replace("_", ""): name for name in CLOSING_FIELDS}
 # The letters of names that ask for a protection, such as "Public from (UTC)" or "isPrivate".
 _PROTECTING = re.compile(
-    r".*(public(from|until)|embargo).*"
+    r".*(public(from|form(?!at)|until)|embargo).*"
     r"|public(to|till|after|since|start|end)(date|time)?"
     r"|(is|make|keep)?private(yesno|yn)?"
     r"|(is)?(on|legal)?(hold|held)"

@@ -334,7 +334,18 @@ def test_a_list_sets_the_window(read, header, row, options):
 
 
 @pytest.mark.parametrize(
-    "name", ["Private", "isPrivate", "hold", "On hold", "redact", "Embargo until", "Public from (UTC)", "publicTo"]
+    "name",
+    [
+        "Private",
+        "isPrivate",
+        "hold",
+        "On hold",
+        "redact",
+        "Embargo until",
+        "Public from (UTC)",
+        "publicTo",
+        "public_form",
+    ],
 )
 @pytest.mark.parametrize(("header", "row"), [("url", B), ("Handle,Image Src", f"mug,{B}")])
 def test_a_protection_that_a_list_cannot_set_refuses_it(read, header, row, name):
