@@ -2,6 +2,7 @@
 
 import { service } from "./api.js"
 import { make } from "./dom.js"
+import { accountName } from "./words.js"
 
 /** @typedef {{ id: string, name: string }} Person */
 
@@ -30,13 +31,13 @@ export function noteName(id, name) {
 }
 
 /** @type {(id: string, shownId: string) => string} */
-const withName = (id, shownId) => ((names.get(id) ?? id) === id ? id : `${names.get(id)} (${shownId})`)
+const withName = (id, shownId) => ((names.get(id) ?? id) === id ? accountName(id) : `${names.get(id)} (${shownId})`)
 
 /** @param {string} id */
 export const fullLabelOf = (id) => withName(id, id)
 
 /**
- * Returns a text such as "ann (c722bde2)", or the id if no name is known.
+ * Returns a text such as "ann (c722bde2)" or "/s/photos/", or the id if no name is known.
  * @param {string} id
  */
 export function labelOf(id) {
@@ -106,7 +107,7 @@ export async function interpretLabel(text) {
  * @type {(id: string, label?: (id: string) => string) => HTMLElement}
  */
 export function nameTag(id, label = labelOf) {
-  const tag = make("bdi", { title: id }, label(id))
+  const tag = make("bdi", { title: accountName(id) }, label(id))
   learnNames([id]).then(() => tag.replaceChildren(label(id)))
   return tag
 }

@@ -17,6 +17,9 @@ export const plural = (count, word) => `${number.format(count)} ${word}${count =
 
 export const outOf = (count, total) => `${number.format(count)} of ${number.format(total)}`
 
+// A source without an owner has an account of its own, which is named after the source. To add a person's name, use `labelOf` in names.js.
+export const accountName = (id) => id.replace(/^source:(.+)$/, "/s/$1/")
+
 // "insects, red" is two tags. Arabic, Chinese and Japanese keyboards have other commas.
 export const typedTags = (text) => text.split(/[,،，、]/).map((tag) => tag.trim()).filter(Boolean)
 
