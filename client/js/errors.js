@@ -21,6 +21,7 @@ export class Refused extends ImageProcessorError {
       status: answer.status,
       slug: problem.type?.split(":").pop() ?? problem.error ?? null,
       code: problem.code ?? null,
+      errors: problem.errors ?? [],
       requestId: problem.request_id ?? null,
       sendTo: problem.send_to ?? null,
       retryAfter: Number(answer.headers.get("Retry-After")) || null,

@@ -608,6 +608,8 @@ export class Refused extends ImageProcessorError {
   slug: string | null
   /** Tells some errors from others with the same slug, as in `unreadable-file`. */
   code: string | null
+  /** For the slug `validation`: each wrong field, and what is wrong with it. */
+  errors: { field: string, message: string }[]
   requestId: string | null
   /** For a file that is too large: another route, which takes larger ones. */
   sendTo: string | null

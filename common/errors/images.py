@@ -26,6 +26,8 @@ class ImageNotFound(ImageProcessorError):
 class NoSuchRendition(ImageNotFound):
     """A name that none of an image's renditions has."""
 
+    code = "missing-rendition"
+
     def __init__(
         self, detail: str = "The image has no rendition with this name. Choose one of its `renditions`."
     ) -> None:
@@ -49,6 +51,8 @@ class SourceUnknown(FileLost):
 
 class ImageTrashed(ImageNotFound):
     """An image in the trash, for which its owner wants something new."""
+
+    code = "trashed-image"
 
     def __init__(
         self, detail: str = 'This image is in the trash. Restore it first: PATCH it with {"trashed": false}.'

@@ -28,8 +28,9 @@ class InvalidParameter(ImageProcessorError):
     `message` says what is wrong, and `detail` also names the field.
     """
 
-    def __init__(self, field: str, detail: str) -> None:
+    def __init__(self, field: str, detail: str, *, code: str | None = None) -> None:
         super().__init__(f"{field}: {detail}")
+        self.code = code
         self.field = field
         self.message = detail
 

@@ -91,6 +91,7 @@ def _check_page_stays_covered(before: Image, name: str, steps: str) -> None:
             "processing",
             f"{name} hides something with {lost.canonical}, and your steps would show it. "
             'Keep that step and those before it, or send "remake": true to drop it',
+            code="shows-hidden",
         )
 
 
@@ -100,4 +101,5 @@ def _check_path_stays_covered(before: Image, after: Image) -> None:
             "processing",
             f"this rendition hides something with {lost.canonical}, also in the image's placeholder and at its path, "
             'and your steps would show it. Keep that step and those before it, or send "remake": true to drop it',
+            code="shows-hidden",
         )

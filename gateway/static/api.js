@@ -3,6 +3,7 @@
 import { Client, Unreachable } from "./client/index.js"
 import { encoded, isInSource, queryOf } from "./client/sources.js"
 import { NONE_HIDES_ALL, hidingSize } from "./hiding.js"
+import { reworded } from "./problems.js"
 import { settings, token, user } from "./session.js"
 import { USUAL_WIDTH, wholePresets } from "./shapes.js"
 import { allResults } from "./words.js"
@@ -16,10 +17,30 @@ const login = (refused) =>
 
 const known = { maxUploadBytes: settings.max_upload_bytes, publicUrl: settings.public_url }
 
+// Its errors have the page's words, so whoever shows one needs only its message.
+class PageClient extends Client {
+  request(path, options) {
+    return inPageWords(path, options, (given) => super.request(path, given))
+  }
+
+  read(path, options) {
+    return inPageWords(path, options, (given) => super.read(path, given))
+  }
+}
+
+async function inPageWords(path, options, send) {
+  const onRetry = options?.onRetry && ((error, ...rest) => options.onRetry(reworded(error, path), ...rest))
+  try {
+    return await send({ ...options, ...(onRetry && { onRetry }) })
+  } catch (error) {
+    throw reworded(error, path)
+  }
+}
+
 // The address is relative, so the page also works below a path of a proxy. A click that fails says so at once.
-export const service = new Client(".", login, { ...known, maxAttempts: 1 })
+export const service = new PageClient(".", login, { ...known, maxAttempts: 1 })
 // For many requests in a row, which may have to wait for the rate limit.
-export const patient = new Client(".", login, known)
+export const patient = new PageClient(".", login, known)
 
 // A public link on this page's own origin, whatever PUBLIC_URL is.
 export const shown = (url) => url.slice(url.lastIndexOf("/i/") + 1)

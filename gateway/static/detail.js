@@ -97,8 +97,6 @@ export function watchDetail() {
     // This event comes late, and another picture may be open by then.
     if (dialog.open) return
     if (addressed()) history.pushState(null, "", listAddress())
-    // What is said there is still to be read.
-    document.body.append(find("said"))
     show(null)
     dropPicture()
   })

@@ -20,12 +20,20 @@ export const field = (text, control) => make("label", {}, text, control)
 export const menu = (label, choices) =>
   make("select", { "aria-label": label }, ...Object.entries(choices).map(([text, value]) => make("option", { value }, text)))
 
+// An open dialog lies above all that is outside it. Of several, the uppermost has the focus.
+function liftSaid() {
+  const said = find("said")
+  const place = document.activeElement?.closest("dialog[open]") ?? [...document.querySelectorAll("dialog[open]")].at(-1) ?? document.body
+  if (said.parentNode !== place) place.append(said)
+}
+
+// What is said stays in sight when a dialog opens or closes.
+addEventListener("toggle", ({ target }) => target.matches("dialog") && liftSaid(), { capture: true })
+
 let fading
 export function say(text) {
   const said = find("said")
-  // An open dialog lies above all that is outside it.
-  const place = document.querySelector("dialog[open]") ?? document.body
-  if (said.parentNode !== place) place.append(said)
+  liftSaid()
   said.textContent = text
   clearTimeout(fading)
   fading = setTimeout(() => (said.textContent = ""), 6000)

@@ -1,6 +1,6 @@
 // The box in the corner for work on many pictures: one bar for all, a count, Cancel, and what went wrong.
 
-import { button, find, icon, make } from "./dom.js"
+import { button, find, icon, make, say } from "./dom.js"
 import { plural } from "./words.js"
 
 // More lines would only slow the page down.
@@ -58,6 +58,9 @@ export class Report {
     // Screen readers tell the end, and not every step.
     this.#end.textContent = `Finished: ${title}. ${note}`
     this.#lists.replaceChildren(...lists.filter(({ lines }) => lines.length).map(listOf))
+    // A dialog covers this box.
+    const line = lists.flatMap(({ lines }) => lines)[0]
+    if (line && document.querySelector("dialog[open]")) say(`${title}. ${line.join(": ")}`)
   }
 
   // Adds buttons to a report that has ended. Each action is [label, function].

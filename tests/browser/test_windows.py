@@ -32,8 +32,7 @@ def test_the_owner_sets_and_clears_the_times_in_the_browsers_zone(page, stack):
 
     detail.get_by_role("button", name="Save the times").click()
 
-    expect(detail.locator("#window-problem")).to_contain_text("must be after public_from")
-    expect(detail.locator("#window-problem")).to_contain_text("must be after")
+    expect(detail.locator("#window-problem")).to_contain_text("The end must be later than the start.")
     assert read(stack, image)["public_from"] is None
     assert_accessible(page)
 

@@ -31,6 +31,7 @@ def check_uncovers_nothing(image: Image, name: str, steps: str) -> None:
             "processing",
             f"the image's result hides something with {lost.canonical}, and your steps hide something else. "
             'Keep that step and those before it, or send "remake": true to drop it',
+            code="shows-hidden",
         )
 
 

@@ -367,6 +367,7 @@ def remove_name(edit: ImageEdit, name: str, freeable: str | None, *, force: bool
             "force",
             f"this rendition hides something with {lost.canonical}, also in the image's placeholder and at its path. "
             "Deleting it shows that again, so keep it, or delete it with force=true",
+            code="shows-hidden",
         )
     edit.set_follower(name, None)
     is_still_needed = rendition.is_first or edit.names_of(rendition)

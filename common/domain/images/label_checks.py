@@ -164,5 +164,7 @@ def check_window(window: Window) -> None:
     start, end = window
     if start and end and end <= start:
         raise InvalidParameter(
-            "public_until", f"must be after public_from, which is {start.isoformat()}. Change one of the two times"
+            "public_until",
+            f"must be after public_from, which is {start.isoformat()}. Change one of the two times",
+            code="ends-before-start",
         )
