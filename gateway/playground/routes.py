@@ -9,8 +9,10 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
-from common.domain.images.image import NO_PROCESSING
+from common.domain.delivery import link
+from common.domain.images.image import NO_PROCESSING, Image
 from common.domain.steps import Hidden
+from common.domain.visibility.uncovering import would_uncover
 from common.errors import InvalidParameter
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json
@@ -80,6 +82,9 @@ class ProcessingResource(BaseModel):
     remarks: list[str] = Field(
         description="with `url`: why a parameter is ignored or a width isn't reached, in words for people"
     )
+    would_uncover: bool = Field(
+        description="with `image` or `url`: whether the picture would show something that the image hides"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +97,7 @@ class _RequestResult:
     ignored: tuple[str, ...] = ()
     needs_signature: bool = False
     remarks: tuple[str, ...] = ()
+    would_uncover: bool = False
 
 
 def processing_router() -> APIRouter:
@@ -134,6 +140,7 @@ async def check_processing(
         ignored=list(result.ignored),
         needs_signature=result.needs_signature,
         remarks=list(result.remarks),
+        would_uncover=result.would_uncover,
     )
     return json_response(content, NOT_CACHED)
 
@@ -146,8 +153,9 @@ async def _read_url(
     if image_id is None and processing is None:
         client = HttpRequester(request, settings.proxy_networks)
         translation = await gateway.urls.read(client, caller, gateway.url_parser, settings.base_url, url)
+        image = await gateway.whole_image(caller, translation.image_id)
     elif url.startswith("?") and image_id is not None and processing is None:
-        image = await gateway.image(caller, image_id_of(image_id))
+        image = await gateway.whole_image(caller, image_id_of(image_id))
         translation = read_query(gateway.url_parser, image, url.removeprefix("?"))
     else:
         raise InvalidParameter("url", "names the image and the processing itself; leave `image` and `processing` out")
@@ -158,6 +166,7 @@ async def _read_url(
         ignored=translation.ignored,
         needs_signature=translation.needs_signature,
         remarks=translation.remarks,
+        would_uncover=_uncovers(image, translation.processing),
     )
 
 
@@ -168,12 +177,21 @@ async def _write_url(caller: Principal, gateway: Gateway, image_id: str, process
     link_processing = linked(processing, settings)
 
     url = await gateway.urls.write(caller, gateway.url_parser, image, link_processing)
+    uncovers = _uncovers(image, link_processing)
     if url is None:
-        return _RequestResult(link_processing)
+        return _RequestResult(link_processing, would_uncover=uncovers)
 
     path, _, query = url.partition("?")
-    must_sign = needs_signature(gateway.url_parser, path, query)
-    return _RequestResult(link_processing, source_url=settings.base_url + url, needs_signature=must_sign)
+    return _RequestResult(
+        link_processing,
+        source_url=settings.base_url + url,
+        needs_signature=needs_signature(gateway.url_parser, path, query),
+        would_uncover=uncovers,
+    )
+
+
+def _uncovers(image: Image, link_processing: str) -> bool:
+    return would_uncover(image, link_processing.removesuffix(f"|{link.AUTO}"))
 
 
 def _default_processing(settings: Settings) -> str:

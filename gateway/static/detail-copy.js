@@ -9,6 +9,7 @@ import { NONE_HIDES_ALL, hidingSize, waitingSizes } from "./hiding.js"
 import { settings, user } from "./session.js"
 import { SHAPES, USUAL_WIDTH, atFocus, cropOf, effects, isSameShape, isWhole, wholePresets } from "./shapes.js"
 import { snippets } from "./snippets.js"
+import { uncoveringWarning } from "./uncovering.js"
 import { linkWarning, needsToken } from "./window.js"
 import { isShownByBrowsers, results } from "./words.js"
 
@@ -24,6 +25,7 @@ const NOTHING = { value: "nothing", text: "Choose what to copy …", note: NONE_
 
 const menu = find("copy-what")
 // Each is `{value, text, note, picture, steps}`. `picture` returns what `snippets` needs, and `steps` its processing.
+// A choice also has a `url` if it is a size with a link, or if it is copied by its path.
 let choices = []
 // The user's choice also holds for the next picture, unless that has a size that hides something.
 let wanted = null
@@ -140,20 +142,25 @@ async function picturesOf(of) {
     const picture = () => made(of, result, ignoresFocus())
     const followingPreset = async () => presetsOnly && askedAs(of.renditions[result.name].focus_processing)
     const steps = async () => (await followingPreset()) || ((await askedAs(ignoresFocus() ? result.processing : focusedSteps(of, result))) ?? result.processing)
-    return { value, text: `${result.name}, ${result.width} × ${result.height}`, note: STAYS, picture, steps }
+    return { value, text: `${result.name}, ${result.width} × ${result.height}`, note: STAYS, picture, steps, url: result.url }
   })
   sizes.push(...waiting.map((size) => waitingChoice(of, size)))
+  // The service reads a path as it does for a visitor, so only while the picture is public.
+  const publicUrl = (parameters) => path && !needsToken(of) && byPath(path, of, parameters)
   // A reader can't sign links.
   if (user().isReader && (!path || presetsOnly)) return sizes
   if (presetsOnly) {
     const ordered = [...new Set([...wholePresets(presets), ...presets])].filter(({ processing }) => !processing.includes("format:tif"))
     const note = path ? FOLLOWS_FILE : STAYS
-    const offered = ordered.map((each) => ({ value: `@${each.name}`, text: each.name, note, picture: () => preset(of, path, each, presets), steps: () => `@${each.name}` }))
-    return [...offered, ...sizes]
+    const offer = (each) => {
+      const picture = () => preset(of, path, each, presets)
+      return { value: `@${each.name}`, text: each.name, note, picture, steps: () => `@${each.name}`, url: publicUrl({ preset: each.name }) }
+    }
+    return [...ordered.map(offer), ...sizes]
   }
-  const note = path ? FOLLOWS : STAYS
-  const crop = ([shape, ratio]) => ({ value: shape, text: `Cropped to ${shape}`, note, picture: () => shaped(of, path, shape.replace(":", "x"), ratio), steps: () => stepsOf(of, ratio) })
-  return [{ value: "whole", text: "Whole picture", note, picture: () => shaped(of, path), steps: () => stepsOf(of) }, ...Object.entries(SHAPES).map(crop), ...sizes]
+  const common = { note: path ? FOLLOWS : STAYS, url: publicUrl({ w: Math.min(USUAL_WIDTH, of.width), auto: "format" }) }
+  const crop = ([shape, ratio]) => ({ ...common, value: shape, text: `Cropped to ${shape}`, picture: () => shaped(of, path, shape.replace(":", "x"), ratio), steps: () => stepsOf(of, ratio) })
+  return [{ ...common, value: "whole", text: "Whole picture", picture: () => shaped(of, path), steps: () => stepsOf(of) }, ...Object.entries(SHAPES).map(crop), ...sizes]
 }
 
 function chosenOf(all, of = image) {
@@ -165,10 +172,26 @@ function chosenOf(all, of = image) {
   return ownChoice ?? (hiding && named(`size ${hiding.name}`)) ?? NOTHING
 }
 
+// A path may hide more than the choice's steps do, but a private link has only those.
+async function uncoveringOf(of, chosen, what) {
+  if (!of.hides.length) return ""
+  return uncoveringWarning(chosen.url && what !== PRIVATE ? { url: chosen.url } : { image: of.id, processing: await chosen.steps() })
+}
+
+async function showUncovering(chosen) {
+  const box = find("copy-uncovers")
+  box.hidden = true
+  if (!image || !chosen || chosen === NOTHING) return
+  // If this fails, a click tries again and says why.
+  const warning = await uncoveringOf(image, chosen).catch(() => "")
+  if (chosen === chosenOf(choices)) Object.assign(box, { textContent: warning, hidden: !warning })
+}
+
 function showNote() {
   const none = user().isReader ? "This picture has no link yet, and you can only read." : "This service makes only presets, and has none that browsers show."
   const chosen = chosenOf(choices)
   find("copy-note").textContent = image?.private && chosen && chosen !== NOTHING ? ONLY_PRIVATE : (chosen?.note ?? none)
+  showUncovering(chosen)
   menu.hidden = !choices.length
   find("copy-private").hidden = !choices.length || chosen === NOTHING
   find("copy-as").hidden = find("copy-private").hidden || Boolean(image?.private)
@@ -183,18 +206,22 @@ async function snippet(opened, what) {
   if (hidingState(of) !== hidingState(opened)) await refresh(of.id)
   const chosen = chosenOf(await choicesOf(of), of)
   if (chosen === NOTHING) throw new Error(NONE_HIDES_ALL)
-  return what === PRIVATE ? privateLink(of.id, await chosen.steps()) : snippets(of, await chosen.picture(what))[what]
+  const uncovering = await uncoveringOf(of, chosen, what)
+  const text = what === PRIVATE ? await privateLink(of.id, await chosen.steps()) : snippets(of, await chosen.picture(what))[what]
+  return { text, uncovering }
 }
 
 // Safari lets a page write to the clipboard only during the click, so it gets a promise of the text.
-export async function copyLater(text, what, warning = "") {
-  const blob = text.then((known) => new Blob([known], { type: "text/plain" }))
+// `pending` gives that `text`, and the warning about its `uncovering`.
+export async function copyLater(pending, what, warning = "") {
+  const blob = pending.then(({ text }) => new Blob([text], { type: "text/plain" }))
   blob.catch(sayError)
+  const warnings = ({ uncovering }) => `${uncovering} ${warning}`.trim()
   try {
     await navigator.clipboard.write([new ClipboardItem({ "text/plain": blob })])
-    say(`${what} copied. ${warning}`.trim())
+    say(`${what} copied. ${warnings(await pending)}`.trim())
   } catch {
-    text.then((known) => copy(known, what, warning), () => {})
+    pending.then((known) => copy(known.text, what, warnings(known)), () => {})
   }
 }
 

@@ -18,6 +18,8 @@ import { allResults, bytes, format, isShownAsOriginal, isShownByBrowsers, mayRet
 
 // A document may have a thousand pages, so the list begins with so many of each name.
 const PAGES_AT_FIRST = 10
+const HIDES = "It hides something. Unless another size hides that too, the links that you copy afterwards show it, and so does the picture's path."
+const LINKS_STAY = "This can't be undone, but links that you have copied from it keep working."
 
 const [before, after] = find("compare").querySelectorAll("img")
 // The name of the size that is compared with the original, or null.
@@ -63,10 +65,11 @@ async function ask(name, processing) {
 }
 
 async function remove(name) {
-  const { id, filename } = image
-  const words = { question: `Delete the size “${name}” of “${filename}”?`, answer: "Delete the size", effect: "Its links stop working, and this can't be undone." }
+  const { id, filename, renditions, hides } = image
+  const isHiding = renditions[name].hides.some((hidden) => hides.includes(hidden))
+  const words = { question: `Delete the size “${name}” of “${filename}”?`, answer: "Delete the size", warning: isHiding ? HIDES : "", effect: LINKS_STAY }
   if (!(await mayChange([image], words))) return
-  await service.deleteRendition(id, name)
+  await service.deleteRendition(id, name, { force: isHiding })
   rememberFinalDeletion()
   await refresh(id)
   say(`The size “${name}” is deleted.`)

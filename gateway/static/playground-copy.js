@@ -15,6 +15,7 @@ import { hidesPart } from "./typed-hiding.js"
  * @property {string} chosen the steps that the service ran, with `format:auto` decided
  * @property {string | null} sourceUrl
  * @property {boolean} needsSignature whether `sourceUrl` does, in production
+ * @property {boolean} uncovers whether it shows something that the image hides
  * @property {string} type
  * @property {number} [width] unknown if browsers can't show the format
  * @property {number} [height]
@@ -25,7 +26,7 @@ export const BY_PATH = "URL by path"
 export const WAYS = ["Link", BY_PATH, PRIVATE, "<img>", "Python", "JavaScript"]
 const SMALLER_WIDTHS = [400, 800, 1200]
 
-/** @type {(id: string, processing: string, signal?: AbortSignal) => Promise<{ processing: string, source_url: string | null, needs_signature: boolean }>} */
+/** @type {(id: string, processing: string, signal?: AbortSignal) => Promise<{ processing: string, source_url: string | null, needs_signature: boolean, would_uncover: boolean }>} */
 export const explained = (image, processing, signal) => service.read("api/v1/processing", { query: { processing, image }, signal })
 
 /**

@@ -1,4 +1,4 @@
-// Keeps hidden things hidden in the playground: in its first steps and when a recipe is chosen. Warns of steps that don't.
+// Keeps hidden things hidden in the playground: in its first steps and when a recipe is chosen. Warns of areas that hide nothing.
 
 import { IMAGES, askedAs, service } from "./api.js"
 import { loaded } from "./detail-picture.js"
@@ -12,7 +12,6 @@ import { RECTANGLE, hiddenBy, hidesPart } from "./typed-hiding.js"
  * @typedef {import("./typed-hiding.js").Described} Described
  */
 
-const UNCOVERS = "These steps show what a size of this picture hides."
 // These apply to the whole result, wherever they stand.
 const OUTPUT = ["format", "quality", "background", "effort", "max-bytes", "frame", "gamut"]
 
@@ -50,15 +49,6 @@ export function keepHidden(recipe, current, image, described) {
   if (kept.every((step, at) => step === added[at])) return recipe
   const single = kept.filter((step) => choosesPart(step) || hiddenBy(step, described) === "faces").map(nameOf)
   return [...kept, ...added.filter((step) => isArea(step) || !single.includes(nameOf(step)))].join("|")
-}
-
-/**
- * Returns a warning if the steps lack a kind of hiding that the image has.
- * @type {(image: Picture, processing: string, described: Described[]) => string[]}
- */
-export function uncoveringWarnings(image, processing, described) {
-  const hidden = stepsOf(processing).map((step) => hiddenBy(step, described))
-  return image.hides.every((each) => hidden.includes(each)) ? [] : [UNCOVERS]
 }
 
 /**

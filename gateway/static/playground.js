@@ -11,12 +11,13 @@ import { blobAddress, button, find, icon, make, say, sayError } from "./dom.js"
 import { stopDrawing } from "./playground-area.js"
 import { showControls } from "./playground-controls.js"
 import { BY_PATH, WAYS, explained, isByPath, needsLink, signatureNote, wayOf, waysOf, written } from "./playground-copy.js"
-import { areaWarnings, hidingStart, keepHidden, uncoveringWarnings } from "./playground-hiding.js"
+import { areaWarnings, hidingStart, keepHidden } from "./playground-hiding.js"
 import { suggestName, watchKeeping } from "./playground-keep.js"
 import { howToGetMark, markStep, recipesFor } from "./playground-recipes.js"
 import { labelOf, nameOf, stepsOf } from "./playground-steps.js"
 import { URL_ALONE, isSteps, translated } from "./playground-urls.js"
 import { user } from "./session.js"
+import { UNCOVERS, uncoveringWarning } from "./uncovering.js"
 import { hasWindow, linkWarning, windowInWords } from "./window.js"
 import { bytes, format } from "./words.js"
 
@@ -200,7 +201,8 @@ async function previewed(typed, signal) {
   const preview = await rendered(processing, signal)
   const warnings = await areaWarnings(image, processing, offer.steps, signal)
   signal.throwIfAborted()
-  remarks.append(...[...warnings, ...uncoveringWarnings(image, preview.chosen, offer.steps)].map(paragraph))
+  remarks.append(...warnings.map(paragraph))
+  if (preview.uncovers) remarks.append(paragraph(UNCOVERS))
   if (needsSignature && !preview.needsSignature) remarks.append(make("p", {}, ...signatureNote(typed)))
   return preview
 }
@@ -212,7 +214,7 @@ async function rendered(processing, signal) {
   const response = await service.request(`${IMAGES}/${of.id}/preview`, request)
   const blob = await response.blob()
   const chosen = new URL(response.headers.get("Content-Location") ?? "", response.url).searchParams.get("processing") ?? processing
-  const { source_url: sourceUrl, needs_signature: needsSignature } = await explained(of.id, processing, signal)
+  const { source_url: sourceUrl, needs_signature: needsSignature, would_uncover: uncovers } = await explained(of.id, processing, signal)
   const src = blobAddress(blob)
   const shown = await loaded(src).catch(() => undefined)
   URL.revokeObjectURL(signal.aborted || !shown ? src : picture.src)
@@ -223,7 +225,7 @@ async function rendered(processing, signal) {
   const made = [shown ? `${width} × ${height}` : "This format can't be shown here", format(blob.type), bytes(blob.size)].join(" · ")
   facts.replaceChildren(`${made} `, make("span", {}, `(original: ${bytes(of.size_bytes)})`))
   suggestName(blob.type, width, height)
-  return { image: of, processing, chosen, sourceUrl, needsSignature, type: blob.type, width, height }
+  return { image: of, processing, chosen, sourceUrl, needsSignature, uncovers, type: blob.type, width, height }
 }
 
 /** @type {(error: Error & { status?: number, code?: string | null }, again: () => void) => HTMLElement | undefined} */
@@ -300,7 +302,13 @@ async function shownPreview() {
 
 function copyShown() {
   const warning = chosenWay === PRIVATE || image.private ? "" : linkWarning([image])
-  return copyLater(shownPreview().then(write), "Text", warning)
+  /** @param {Preview} preview */
+  const withWarning = async (preview) => {
+    // A size may have begun to hide something since the preview.
+    const [text, uncovering] = await Promise.all([write(preview), uncoveringWarning({ image: preview.image.id, processing: preview.processing })])
+    return { text, uncovering }
+  }
+  return copyLater(shownPreview().then(withWarning), "Text", warning)
 }
 
 ways.append(...WAYS.map((value) => button(value, () => choose(value), { value, hidden: value === BY_PATH, "aria-pressed": false })))

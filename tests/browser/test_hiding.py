@@ -14,6 +14,7 @@ from tests.support.polling import wait_until
 
 GREEN = (0, 255, 0)
 HIDING = "redact:300x200+0+0:00ff00|resize:300|format:png"
+UNCOVERS = "This shows what a size of this picture hides."
 
 
 def plate(stack, name):
@@ -131,7 +132,66 @@ def test_the_playground_starts_with_what_hides_and_recipes_keep_it(page, stack, 
     expect(page.locator("#steps")).to_have_value(f"{hiding}|resize:1600:down|quality:lossless|format:webp")
 
     page.locator("#steps").fill("resize:90")
-    expect(page.locator("#remarks")).to_contain_text("These steps show what")
+    expect(page.locator("#remarks")).to_contain_text(UNCOVERS)
+
+
+def test_the_playground_warns_if_one_of_two_areas_is_shown(page, stack):
+    image = stored(stack, "both.jpg", "redact:10x10+0+0|redact:10x10+20+20")
+    opened(page, stack, image)
+    page.locator("#view-playground").click()
+    expect(page.locator("#preview")).to_have_attribute("data-state", "shown")
+    expect(page.locator("#remarks")).to_be_empty()
+
+    page.locator("#steps").fill("redact:10x10+0+0")
+
+    expect(page.locator("#remarks")).to_contain_text(UNCOVERS)
+    page.locator("#copy-preview").click()
+    expect(page.locator("#said")).to_have_text(f"Text copied. {UNCOVERS}")
+
+
+def test_a_choice_that_shows_a_hidden_area_says_so_before_and_after_it_is_copied(page, shop):
+    image = plate(shop, "warned.png")
+    keep(shop, image, "safe", HIDING)
+    menu = opened(page, shop, image).get_by_label("What to copy")
+    warning, said = page.locator("#copy-uncovers"), page.locator("#said")
+
+    for choice, what in ("1:1", "Link"), ("whole", "Private link"), ("size default", "Markdown"):
+        menu.select_option(choice)
+        expect(warning).to_be_visible()
+        copied(page, what)
+        expect(said).to_have_text(f"{what} copied. {UNCOVERS}")
+
+    menu.select_option("size safe")
+    copied(page, "Link")
+    expect(said).to_have_text("Link copied.")
+    expect(warning).to_be_hidden()
+
+
+def test_a_covered_path_is_copied_without_a_warning_but_its_private_link_with_one(page, shop):
+    image = stored(shop, "bound.png", HIDING, halves("red", "blue"), key="shop/bound.png")
+    opened(page, shop, image).get_by_label("What to copy").select_option("whole")
+
+    copied(page, "Link")
+    expect(page.locator("#said")).to_have_text("Link copied.")
+    copied(page, "Private link")
+    expect(page.locator("#said")).to_have_text(f"Private link copied. {UNCOVERS}")
+
+
+def test_a_hiding_size_is_deleted_only_if_the_user_agrees_and_its_link_keeps_working(page, stack):
+    image = stored(stack, "asked.png", "none", halves("red", "blue"))
+    keep(stack, image, "safe", HIDING)
+    link = read(stack, image)["renditions"]["safe"]["result"]["url"]
+    opened(page, stack, image)
+    page.locator("#made summary").click()
+
+    page.get_by_label("Delete the size safe").click()
+
+    expect(page.locator("#question")).to_contain_text("It hides something")
+    expect(page.locator("#question")).to_contain_text("keep working")
+    assert "safe" in read(stack, image)["renditions"]
+    page.get_by_role("button", name="Delete the size", exact=True).click()
+    expect(page.locator("#said")).to_have_text("The size “safe” is deleted.")
+    assert left_colour(stack, link) == GREEN
 
 
 def test_the_same_file_does_not_replace_a_picture_with_a_hidden_area(page, stack):

@@ -50,6 +50,11 @@ def hiding_renditions(image: Image) -> dict[str, str]:
     return offered
 
 
+def would_uncover(image: Image, processing: str) -> bool:
+    """Whether a picture with these canonical steps would show something that the image hides."""
+    return not all(_honours(processing, binding, (image.width, image.height)) for binding in bindings_of(image))
+
+
 def _honours(processing: str, binding: Binding, size: Size) -> bool:
     hides_as_much = binding.hides <= hidden_by(hiding_steps(processing))
     return hides_as_much and dropped_step(binding, [processing], size) is None

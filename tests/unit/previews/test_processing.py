@@ -30,6 +30,7 @@ async def test_it_says_how_the_service_reads_a_processing() -> None:
                 "ignored": [],
                 "remarks": [],
                 "needs_signature": False,
+                "would_uncover": False,
             }, text
         assert (await world.get(PROCESSING)).json()["processing"] == "resize:800|grayscale"
 
