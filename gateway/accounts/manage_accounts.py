@@ -34,11 +34,11 @@ class AccountSummary:
 
 
 async def list_accounts(
-    ports: Ports, caller: Principal, after: str | None, limit: int
+    ports: Ports, caller: Principal, after: str | None, limit: int, beginning: str = ""
 ) -> tuple[list[AccountSummary], bool]:
-    """Returns a page of the accounts that have images, and whether more follow."""
+    """Returns a page of the accounts that have images and whose id begins so, and whether more follow."""
     _check_admin(caller)
-    found = await ports.accounts.accounts(after, limit + 1)
+    found = await ports.accounts.accounts(after, limit + 1, beginning)
     erasures = await ports.accounts.erasures()
     quotas = await ports.quotas.own_quotas(found)
     names = await known_names(ports, found)

@@ -14,7 +14,7 @@ from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import require_json
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import account_in, cursor_of_text
-from gateway.requests.parameters import Cursor, Limit, bracketed_items
+from gateway.requests.parameters import PRINTABLE, Cursor, Limit, bracketed_items
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
 
@@ -25,6 +25,7 @@ Account = Annotated[str, Path(description="the `owner` of its images")]
 Ids = Annotated[
     list[str], Query(alias="id", default_factory=list, description=f"a token's `sub`; up to {MAX_NAMES} times")
 ]
+IdBeginning = Annotated[str | None, PRINTABLE, Query(description="only accounts whose id begins with this")]
 Beginning = Annotated[
     str | None,
     Query(
@@ -110,13 +111,18 @@ async def list_names(caller: Caller, gateway: InGateway, request: Request, ids: 
 
 
 async def account_page(
-    caller: Caller, gateway: InGateway, request: Request, limit: Limit = 100, cursor: Cursor = None
+    caller: Caller,
+    gateway: InGateway,
+    request: Request,
+    limit: Limit = 100,
+    cursor: Cursor = None,
+    q: IdBeginning = None,
 ) -> Response:
     """Every account that has images. For admins."""
     require_json(request.headers)
     after = None if cursor is None else account_in(cursor, caller.subject, ACCOUNTS)
     async with gateway.limits.searches.slot(caller.payer):
-        found, has_more = await list_accounts(gateway.ports, caller, after, limit)
+        found, has_more = await list_accounts(gateway.ports, caller, after, limit, q or "")
     next_cursor = cursor_of_text(found[-1].account, caller.subject, ACCOUNTS) if has_more else None
     return _without_defaults(
         AccountPage(items=[AccountResource(**asdict(each)) for each in found], next_cursor=next_cursor)

@@ -99,7 +99,7 @@ async def list_hidden_files(
 
 def _listed_owner(principal: Principal, owner: str | None) -> str | None:
     if principal.is_admin:
-        return owner
+        return None if owner == "*" else owner
     if owner is not None and not principal.may_see(owner):
         raise Forbidden("Only the role admin may list somebody else's images; leave out owner to list your own.")
     return owner or principal.subject

@@ -2,13 +2,17 @@
 
 import { service } from "./api.js"
 import { answerOf, button, confirmed, find, sayError, settled } from "./dom.js"
-import { fullLabelOf, interpretLabel, labelOf, learnNames } from "./names.js"
+import { fullLabelOf, interpretLabel, labelOf, learnNames, noteName } from "./names.js"
 import { user } from "./session.js"
 import { plural } from "./words.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
 
+const ACCOUNTS = "api/v1/accounts"
 const ACCOUNTS_NAMED = 10
+
+/** @type {Set<string>} */
+const existing = new Set()
 
 /**
  * Returns a sentence that names the other accounts among these pictures' owners, or "" if there is none.
@@ -52,6 +56,39 @@ export async function mayTrash(images, warning = "") {
 /** @param {Image} image */
 export const mayTryAgain = (image) => mayChange([image], { question: `Process “${image.filename}” again?`, answer: "Try again" })
 
+/**
+ * Asks before files are added while this other account is shown. An upload always belongs to its sender.
+ * @param {string} account
+ */
+export const mayAddToOwn = (account) =>
+  confirmed(`You can't add pictures to the account ${labelOf(account)}. Add them to your own account, and show that?`, "Add to my account")
+
+/**
+ * Throws if the service knows no such account. Its list of pictures would only be empty.
+ * @type {(account: string, signal: AbortSignal) => Promise<void>}
+ */
+export async function checkAccount(account, signal) {
+  if (account === user().id || existing.has(account)) return
+  try {
+    await service.read(`${ACCOUNTS}/${encodeURIComponent(account.toWellFormed())}`, { signal })
+    existing.add(account)
+  } catch (/** @type {any} */ error) {
+    if (error.status !== 404) throw error
+    throw Object.assign(new Error(`There is no account “${account}”. Click it among the tags to see all accounts again.`), { status: 404 })
+  }
+}
+
+/**
+ * Returns the accounts that have pictures, and whose id begins with the text. That of an API key has no name.
+ * @param {string} text
+ */
+async function accountsBeginning(text) {
+  const query = { q: text || null, limit: ACCOUNTS_NAMED }
+  const { items } = /** @type {{ items: { account: string, name: string | null }[] }} */ (await service.read(ACCOUNTS, { query }))
+  for (const { account, name } of items) noteName(account, name)
+  return items.map(({ account }) => account)
+}
+
 /** Returns the id of the account that the admin chooses, or "". */
 export async function askForAccount() {
   const dialog = /** @type {HTMLDialogElement} */ (find("account-dialog"))
@@ -65,12 +102,14 @@ export async function askForAccount() {
     })
   const showOffers = async () => {
     const text = typed()
-    const ids = text ? (await interpretLabel(text)).similar : []
+    const [people, accounts] = await Promise.all([text ? interpretLabel(text) : null, accountsBeginning(text)])
+    const ids = [...new Set([...(people?.exact ?? []), ...accounts, ...(people?.similar ?? [])])]
     if (text === typed()) offers.replaceChildren(...ids.slice(0, ACCOUNTS_NAMED).map(offer))
   }
   input.value = ""
   input.oninput = settled(() => showOffers().catch(sayError))
   offers.replaceChildren()
+  showOffers().catch(sayError)
   return (await answerOf(dialog)) === "list" ? accountMeant(typed()) : ""
 }
 

@@ -1,9 +1,12 @@
 // All files that are being added, with one report. Files that come while it runs join it.
 
+import { mayAddToOwn } from "./accounts.js"
 import { say } from "./dom.js"
-import { nameOf, openFolder } from "./folders.js"
+import { showAccount } from "./filter.js"
+import { chosenAccount, nameOf, openFolder, showsAccount } from "./folders.js"
 import { addUploads, dropUpload } from "./list.js"
 import { Report } from "./report.js"
+import { user } from "./session.js"
 import { UploadTask } from "./upload-task.js"
 import { isReplacing } from "./versions.js"
 import { whereAre } from "./whereabouts.js"
@@ -50,13 +53,17 @@ export async function withoutUploads(folder, change) {
   }
 }
 
-// Each of `files` is `{ file, path, ifTaken }`. Its path is below the open folder. Returns their tasks once all are sent.
-export async function add(files) {
+// Each of `files` is `{ file, path, ifTaken }`. Its path is below the folder `into`. Returns their tasks once all are sent.
+export async function add(files, into = openFolder()) {
   if (!files.length) return []
+  if (!showsAccount(user().id)) {
+    if (!(await mayAddToOwn(chosenAccount()))) return []
+    showAccount(user().id)
+  }
   const placed = files.map(({ path, ...others }) => {
     // A Mac writes an accent apart from its letter.
     const [, below, name] = path.normalize().match(/^(.*\/)?(.*)$/s)
-    return { ...others, name, folder: openFolder() + (below ?? "") }
+    return { ...others, name, folder: into + (below ?? "") }
   })
   const closed = changing.find((each) => placed.some(({ folder }) => folder.startsWith(each)))
   if (closed !== undefined) {

@@ -3,6 +3,7 @@
 import { addressOf } from "./address.js"
 import { add } from "./batch.js"
 import { find, make, say, sayError } from "./dom.js"
+import { folderUnder, nameOf, openFolder } from "./folders.js"
 
 // Hidden files, and those that Windows, macOS and a NAS put into folders.
 const NOT_WANTED = /^(\.|(thumbs\.db|ehthumbs\.db|desktop\.ini|icon\r|__macosx|@eadir|@__thumb|[#@]recycle|[#~]snapshot|@recently-snapshot|\$recycle\.bin|system volume information)$)/i
@@ -22,32 +23,40 @@ export function takeFiles() {
     }
   }
   find("try-sample").onclick = async () => {
-    const [{ image }] = await add([loose(await sample())])
-    if (image) location.hash = addressOf(image.id, "")
+    const [task] = await add([loose(await sample())])
+    if (task?.image) location.hash = addressOf(task.image.id, "")
   }
   addEventListener("paste", ({ clipboardData, defaultPrevented }) => defaultPrevented || add([...clipboardData.files].map(pasted)))
   addEventListener("dragover", (event) => {
     if (!event.dataTransfer.types.includes("Files") || event.defaultPrevented) return
     event.preventDefault()
+    const folder = folderUnder(event) ?? openFolder()
+    find("drop-here").textContent = folder || openFolder() ? `Drop to add to ${nameOf(folder)}` : "Drop to add"
     document.body.classList.add("dropping")
   })
-  for (const end of ["dragleave", "drop"]) addEventListener(end, () => document.body.classList.remove("dropping"))
+  for (const end of ["dragleave", "drop"]) {
+    addEventListener(end, (event) => {
+      folderUnder(event)
+      document.body.classList.remove("dropping")
+    })
+  }
   addEventListener("drop", (event) => {
     if (!event.dataTransfer.types.includes("Files") || event.defaultPrevented) return
     event.preventDefault()
     const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)
-    if (entries.some(({ isDirectory }) => isDirectory)) filesOf(entries).then(addFolders, sayError)
-    else add([...event.dataTransfer.files].map(loose))
+    const folder = folderUnder(event) ?? openFolder()
+    if (entries.some(({ isDirectory }) => isDirectory)) filesOf(entries).then((found) => addFolders(found, folder), sayError)
+    else add([...event.dataTransfer.files].map(loose), folder)
   })
 }
 
 // The folder that was chosen may itself be hidden.
 const isWanted = ({ path }) => !path.split("/").slice(1).some((name) => NOT_WANTED.test(name))
 
-function addFolders(found) {
+function addFolders(found, folder) {
   const files = found.filter(({ path }) => !IN_LIBRARY_BUT_NO_ORIGINAL.test(path))
   if (!files.length) say("This folder has no pictures.")
-  add(files.sort((a, b) => byPath(a.path, b.path)))
+  add(files.sort((a, b) => byPath(a.path, b.path)), folder)
 }
 
 async function filesOf(entries) {

@@ -66,6 +66,23 @@ export function searchAll(choices) {
   onChange()
 }
 
+// The folder and the other choices stay.
+export function showAccount(owner) {
+  chooseAccount(owner)
+  learnNames([owner]).then(showTags)
+  onChange()
+}
+
+// The open folder would look like an empty one of an account that doesn't have it.
+async function openAccount() {
+  const owner = await askForAccount()
+  if (!owner) return
+  const query = { owner, key_prefix: openFolder(), limit: 1 }
+  const lacksFolder = openFolder() && !(await service.read(IMAGES, { query })).items.length
+  if (lacksFolder) goTo("")
+  showAccount(owner)
+}
+
 function sayIfCut() {
   const [{ words }, link] = meanings(searched())
   if (words && !link && queryOf(words) !== words.join(" ")) say(`Only the first ${MAX_WORDS} words and ${LONGEST_SEARCH} characters are searched.`)
@@ -116,6 +133,7 @@ function showAs(view) {
   for (const each of ["grid", "list"]) find(`as-${each}`).setAttribute("aria-pressed", each === view)
 }
 
+// Call this after any change of the library. Other lists follow its event "counted".
 export const recount = throttled(async () => {
   const account = chosenAccount()
   const found = new Map()
@@ -139,6 +157,7 @@ export const recount = throttled(async () => {
   counts = found
   countedOwner = account
   showTags()
+  find("pictures").dispatchEvent(new Event("counted"))
 })
 
 export function showTags() {
@@ -163,16 +182,17 @@ export function showTags() {
     ...tags.map((tag) => chip("tag", tag, countOf(tag), chosen.has(tag), () => chosen.delete(tag) || chosen.add(tag))),
     hasMore && button("More tags …", showMore, { "data-name": "More" }),
   ]
+  const pressed = () => [...find("tags").querySelectorAll("[aria-pressed=true]")].map(({ title }) => title).join()
+  const before = pressed()
   refill(find("tags"), chips.filter(Boolean))
+  // On a phone, what is chosen stands at the start of a row that scrolls.
+  if (pressed() !== before) find("side").scrollLeft = 0
   refill(find("known-tags"), tags.map((value) => make("option", { value })))
 }
 
 function accountChip() {
   const owner = chosenAccount()
-  const ask = async () => {
-    chooseAccount((await askForAccount().catch(sayError)) ?? "")
-    if (chosenAccount()) onChange()
-  }
+  const ask = () => openAccount().catch(sayError)
   const element = owner ? chip("pictures", labelOf(owner), "", true, () => chooseAccount("")) : button("One account …", ask, { "data-name": "One account" })
   element.id = "account-chip"
   return element

@@ -3,6 +3,7 @@
 import { service } from "./api.js"
 import { button, find, icon, make, refill, sayError } from "./dom.js"
 import { throttled } from "./pacing.js"
+import { user } from "./session.js"
 
 const AT_ONCE = 100
 const LONGEST_FOLDER = 400
@@ -11,8 +12,8 @@ const TOP = "All pictures"
 // For each folder that was read, its subfolders, and whether it has more.
 const levels = new Map()
 const wanted = new Map()
-// The service only knows folders that have a picture.
-const made = new Set(JSON.parse(sessionStorage.getItem("folders")))
+// The service only knows folders that have a picture. Each of these is `{ owner, folder }`.
+let made = JSON.parse(sessionStorage.getItem("empty-folders")) ?? []
 const byName = new Intl.Collator(undefined, { numeric: true }).compare
 let open = ""
 let isTrashOpen = false
@@ -31,6 +32,8 @@ function addressed() {
 export const openFolder = () => open
 
 export const chosenAccount = () => account
+
+export const showsAccount = (owner) => !account || owner === account
 
 export function chooseAccount(id) {
   if (id === account) return
@@ -59,7 +62,8 @@ function addressWith(name, value) {
 const addressOf = (folder) => addressWith("folder", folder)
 
 export function subfolders(folder) {
-  const below = [open, ...made].filter((each) => each.startsWith(folder)).flatMap((each) => pathTo(each)[pathTo(folder).length] ?? [])
+  const empty = made.filter(({ owner }) => showsAccount(owner)).map((each) => each.folder)
+  const below = [open, ...empty].filter((each) => each.startsWith(folder)).flatMap((each) => pathTo(each)[pathTo(folder).length] ?? [])
   return [...new Set([...(levels.get(folder)?.found ?? []), ...below])].sort(byName)
 }
 
@@ -74,16 +78,25 @@ export function typedFolder(text) {
   return folder
 }
 
-// Keeps a folder in the tree while it has no picture.
-export function rememberFolder(folder) {
-  if (folder) made.add(folder)
-  sessionStorage.setItem("folders", JSON.stringify([...made]))
+function keepMade(folders) {
+  made = folders
+  sessionStorage.setItem("empty-folders", JSON.stringify(made))
 }
 
-// Forgets the empty folders that were made in or below this one.
-export function forgetFolder(folder) {
-  for (const each of made) if (each.startsWith(folder)) made.delete(each)
-  sessionStorage.setItem("folders", JSON.stringify([...made]))
+// Keeps a folder in the tree while it has no picture.
+export function rememberFolder(folder) {
+  if (folder) keepMade([...made, { owner: account || user().id, folder }])
+}
+
+// Forgets the empty folders that are shown in or below this one.
+export const forgetFolder = (folder) => keepMade(made.filter((each) => !showsAccount(each.owner) || !each.folder.startsWith(folder)))
+
+// Marks the folder over which something is dragged, and returns it, or null. The end of a drag removes the mark.
+export function folderUnder({ target, type }) {
+  const link = target.closest?.("#path a[data-name], #folders a")
+  document.querySelector(".drop-target")?.classList.remove("drop-target")
+  if (type === "dragenter" || type === "dragover") link?.classList.add("drop-target")
+  return link?.dataset.name ?? null
 }
 
 export function watchFolders(opened) {
@@ -157,8 +170,7 @@ async function readLevel(folder) {
 
 function show() {
   document.title = open ? `${nameOf(open)} · Image processor` : "Image processor"
-  find("search").placeholder = open ? `Search in ${nameOf(open)}` : "Search names, tags, folders"
-  find("drop-here").textContent = open ? `Drop to add to ${nameOf(open)}` : "Drop to add"
+  find("search").placeholder = open ? `Search in ${nameOf(open)}` : "Search names, tags, captions"
   find("open-trash").href = addressWith("view", "trash")
   find("open-trash").ariaCurrent = isTrashOpen ? "page" : null
   const trash = isTrashOpen ? [make("a", { ariaCurrent: "page" }, "Trash")] : []

@@ -1,14 +1,16 @@
 // The list of pictures: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
-import { mayTryAgain } from "./accounts.js"
+import { checkAccount, mayTryAgain } from "./accounts.js"
 import { patient, service, sleep } from "./api.js"
 import { find, make, sayError } from "./dom.js"
 import { filter, isFiltered, offerFolders, recount, showTags } from "./filter.js"
+import { showsAccount } from "./folders.js"
 import { explainGray } from "./gray-note.js"
 import { showHeld, showOrHold } from "./held-changes.js"
 import { URL_ALONE } from "./playground-urls.js"
 import { Row } from "./row.js"
 import { Search, comesBefore, hasWords, isSameTag, matches, matchesFile, sortKey } from "./search.js"
+import { user } from "./session.js"
 import { list, regroup, takeOut, tiles } from "./tiles.js"
 import { note } from "./versions.js"
 import { isFinal } from "./words.js"
@@ -28,7 +30,7 @@ const replacing = new Map()
 export const does = { retry }
 // Null while no list could be read.
 let search = null
-// The ids that the service has named for this search. An upload is listed without that.
+// The ids that have belonged to this search. An upload is listed without that.
 const found = new Set()
 let latestRead = null
 let reading = null
@@ -45,7 +47,7 @@ export const listedImages = () => [...rows.values()].map(({ image }) => image)
 
 export const unfinishedRows = () => [...rows.values()].filter(({ image }) => !isFinal(image))
 
-const isInView = (folder) => filter().only !== "trash" && folder.startsWith(filter().folder)
+const isInView = (folder) => filter().only !== "trash" && showsAccount(user().id) && folder.startsWith(filter().folder)
 
 // A file on its way is shown under every filter, so that it can be cancelled.
 function isListed(row, file) {
@@ -76,6 +78,7 @@ async function readFirstPage() {
   const lingering = setTimeout(() => !signal.aborted && leaveFolder(fresh.filter), LINGER_MILLISECONDS)
   let images
   try {
+    if (fresh.filter.owner) await checkAccount(fresh.filter.owner, signal)
     images = await fresh.next()
   } catch (error) {
     // Somebody typed on, and a newer list is on its way.
@@ -272,6 +275,8 @@ function forgetNow(id) {
 function drop(id) {
   replacing.get(id)?.replacing(false)
   list.dispatchEvent(new CustomEvent("gone", { detail: id }))
+  // A picture takes its earlier versions along, and no event names them.
+  if (search?.filter.only === "earlier") list.dispatchEvent(new Event("doubted"))
   if (!rows.has(id)) return
   takeOut(rows.get(id).element)
   rows.delete(id)
@@ -306,8 +311,10 @@ function updateNow(image) {
   if (!image.trashed && image.replaces && search.filter.only !== "earlier") succeed(image)
   const row = rows.get(image.id)
   if (row ? row.image.key !== image.key : !found.has(image.id)) doubt()
+  const belongs = (!hasWords(search.filter) || found.has(image.id)) && matches(image, search.filter)
+  if (belongs) found.add(image.id)
   if (row) row.show(image)
-  else if ((!hasWords(search.filter) || found.has(image.id)) && matches(image, search.filter) && search.hasPassed(image)) insert(image)
+  else if (belongs && search.hasPassed(image)) insert(image)
 }
 
 // For a picture that the service has named for the list's filter.

@@ -4,7 +4,7 @@ import { mayChange } from "./accounts.js"
 import { pathOf } from "./api.js"
 import { find, make, say } from "./dom.js"
 import { askForFolder } from "./folder-picker.js"
-import { folderOf, nameOf, openFolder } from "./folders.js"
+import { folderOf, folderUnder, nameOf, openFolder } from "./folders.js"
 import { imageOf } from "./list.js"
 import { isBusy, lastPartOf, moveAll } from "./move-task.js"
 import { user } from "./session.js"
@@ -74,23 +74,12 @@ function startDrag(event) {
   setTimeout(() => label.remove())
 }
 
-/**
- * Marks the folder under the pointer, and returns it.
- * @param {DragEvent} event
- */
-function folderUnder({ target, dataTransfer, type }) {
-  const isOver = type !== "dragend" && dataTransfer?.types.includes(DRAGGED_TYPE) && dragged.length > 0 && target instanceof Element
-  const link = isOver ? target.closest("#path a, #folders a") : null
-  document.querySelector(".drop-target")?.classList.remove("drop-target")
-  if (type !== "drop") link?.classList.add("drop-target")
-  return link?.getAttribute("data-name") ?? null
-}
-
 export function watchDragging() {
   find("pictures")?.addEventListener("dragstart", startDrag)
   for (const type of /** @type {const} */ (["dragenter", "dragover", "drop", "dragend"])) {
     addEventListener(type, (event) => {
-      const folder = folderUnder(event)
+      const arePictures = event.dataTransfer?.types.includes(DRAGGED_TYPE) && dragged.length > 0
+      const folder = arePictures || type === "dragend" ? folderUnder(event) : null
       if (folder !== null) event.preventDefault()
       if (folder !== null && type === "drop") drop(dragged, folder)
       if (type === "dragend") dragged = []

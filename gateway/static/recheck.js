@@ -1,4 +1,5 @@
-// Trashing, restoring and moving cause no events. So the page compares its list with the service's: now and then, and when the user returns.
+// Trashing, restoring, moving and a window's edge cause no events.
+// So the page compares its list with the service's: now and then, and when the user returns.
 
 import { service } from "./api.js"
 import { recheckOpened } from "./detail-state.js"
@@ -47,14 +48,14 @@ export async function recheckList() {
   }
   if (wanted !== (await shownFilter())) return
   // An upload stays where it is, even if it doesn't match.
-  const isExpected = (/** @type {Image} */ image) => matches(image, wanted) && (!hasWords(wanted) || wasFound(image.id))
+  const isExpected = (/** @type {Image} */ image) => wasFound(image.id) || (!hasWords(wanted) && matches(image, wanted))
   const left = [...before.values()].filter((image) => !found.has(image.id) && search.hasPassed(image) && isExpected(image) && isUntouched(image.id))
   const changed = [...found.values()].filter((image) => isUntouched(image.id) && placeOf(image) !== placeOf(before.get(image.id)))
   for (const { id } of left) forget(id)
   for (const image of changed) updateFound(image)
-  if (!left.length && !changed.length) return
+  // The counts also have pictures that aren't listed.
   recount()
-  rereadFolders()
+  if (left.length || changed.length) rereadFolders()
 }
 
 const placeOf = (/** @type {Image | undefined} */ image) => JSON.stringify([image?.key, image?.filename, image?.trashed_at, image?.public_from, image?.public_until, image?.private, image?.hold])

@@ -3,9 +3,11 @@
 import { activityAddress } from "./address.js"
 import { linkOf } from "./api.js"
 import { button, copy, make, sayError } from "./dom.js"
+import { filter } from "./filter.js"
 import { folderOf, openFolder } from "./folders.js"
 import { nameTag } from "./names.js"
 import { user } from "./session.js"
+import { isLimited, takenAt, timeInWords } from "./taken.js"
 import { Thumb } from "./thumb.js"
 import { chosen } from "./tiles.js"
 import { isEarlier } from "./versions.js"
@@ -71,7 +73,7 @@ export class Row {
     if (old && isFinal(old) && !isFinal(image) && image.updated_at <= old.updated_at) return
     this.image = image
     clearTimeout(this.#edgeTimer)
-    this.#edgeTimer = atNextEdge(image, () => this.element.isConnected && this.show(this.image))
+    this.#edgeTimer = atNextEdge(image, () => this.element.isConnected && this.#passEdge())
     this.select(chosen.has(image.id))
     this.#name.href = `#${image.id}`
     this.#name.textContent = this.#name.title = image.filename
@@ -98,6 +100,12 @@ export class Row {
     } else {
       this.#tell(image.status === "processing" ? "processing" : "waiting", progress(image.status, image.delay), [remove])
     }
+  }
+
+  // It may now belong to another list.
+  #passEdge() {
+    this.show(this.image)
+    this.element.dispatchEvent(new Event("doubted", { bubbles: true }))
   }
 
   #tell(state, text, actions) {
@@ -132,12 +140,19 @@ function failureFacts(image) {
   return [make("time", { dateTime: image.created_at }, `Uploaded ${when(image)}`)]
 }
 
+// The date by which the list is sorted or narrowed.
+function dateOf(image) {
+  const { order, taken } = filter()
+  if (order !== "taken" && !isLimited(taken)) return when(image)
+  return takenAt(image) ? `Taken ${timeInWords(takenAt(image))}` : "No date taken"
+}
+
 // Is it large enough, where is it, and how is it described? The grid has no room for those with the class "more".
 function facts(image) {
   const folder = folderOf(image.key ?? "")
   const below = folder.startsWith(openFolder()) ? folder.slice(openFolder().length) : folder
   const alt = image.metadata?.alt
-  const more = [`${format(image.content_type)}, ${bytes(image.size_bytes)}`, when(image), image.tags?.join(", "), typeof alt === "string" && alt && `“${alt}”`]
+  const more = [`${format(image.content_type)}, ${bytes(image.size_bytes)}`, dateOf(image), image.tags?.join(", "), typeof alt === "string" && alt && `“${alt}”`]
   const fact = (className) => (text) => text && make("bdi", { className }, text)
   return [...[extent(image), below.slice(0, -1)].map(fact("")), ...more.map(fact("more"))].filter(Boolean)
 }

@@ -111,6 +111,7 @@ def test_photos_are_sorted_and_filtered_by_the_day_taken(page, stack):
 
     page.get_by_label("Order").select_option("By date taken")
     expect(names(page)).to_have_text(["june.jpg", "may-end.jpg", "may-start.jpg", "undated.jpg"])
+    expect(page.locator(".row .facts")).to_contain_text(["Taken Jun 1, 2024", "Taken May 31, 2024, 23:30", "No date"])
     page.get_by_role("button", name="Date taken").click()
     page.get_by_label("Month").fill("2024-05")
     assert_accessible(page)

@@ -4,9 +4,10 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
-from tests.browser.actions import PHOTO, visit
+from tests.browser.actions import PHOTO, expect_done, file, send, visit
 from tests.browser.interception import intercept
 from tests.browser.library_view import choose, retag, type_folder
+from tests.browser.services import run_in_thread
 
 ADMIN = "admin-user"
 
@@ -262,3 +263,77 @@ def test_trying_again_asks_in_the_list_and_in_the_opened_picture(page, stack):
     answer(page, stack, "Cancel")
 
     assert retries == []
+
+
+def test_an_upload_under_another_account_asks_and_shows_where_it_is_stored(page, stack):
+    theirs = stored(stack, "shoes/theirs.jpg")
+    visit_as_admin(page, stack, f"?folder=shoes&owner={theirs['owner']}")
+
+    send(page, file("refused.jpg"))
+    answer(page, stack, "Cancel")
+    send(page, file("own.jpg"))
+    answer(page, stack, "Add to my account")
+
+    expect_done(page, "own.jpg")
+    expect(names(page)).to_have_text(["own.jpg"])
+    expect(page.locator("#account-chip")).to_contain_text(label(stack, ADMIN))
+
+
+def test_a_mistyped_account_isnt_shown_as_an_empty_one(page, stack):
+    visit_as_admin(page, stack)
+
+    page.get_by_role("button", name="One account").click()
+    page.get_by_label("Name or id of the account").fill("usre")
+    page.keyboard.press("Enter")
+
+    expect(page.locator("#list-problem")).to_contain_text("There is no account “usre”.")
+    expect(page.locator("#empty")).to_be_hidden()
+
+
+def test_the_account_of_an_api_key_is_offered(page, stack):
+    key = run_in_thread("keys", "add", "catalogue", "--data", str(stack.folder / "data")).stdout.strip()
+    headers = {"Authorization": f"Bearer {key}"}
+    owner = stack.final(headers, stack.upload(headers, PHOTO, "by-key.jpg", processing="none").json()["id"])["owner"]
+    stored(stack, "theirs.jpg")
+    visit_as_admin(page, stack)
+    offers = page.locator("#found-accounts button")
+
+    page.get_by_role("button", name="One account").click()
+    expect(offers).to_have_count(2)
+    page.get_by_label("Name or id of the account").fill(owner[:-2])
+    expect(offers).to_have_text([owner])
+    offers.click()
+
+    expect(names(page)).to_have_text(["by-key.jpg"])
+
+
+def test_an_empty_folder_stays_in_its_account(page, stack):
+    theirs = stored(stack, "shoes/theirs.jpg")
+    visit_as_admin(page, stack)
+    folders = page.locator("#folders a")
+    page.locator("#new-folder").click()
+    page.keyboard.type("drafts\n")
+    expect(folders).to_have_text(["All pictures", "drafts", "shoes"])
+
+    page.get_by_role("button", name="One account").click()
+    page.get_by_label("Name or id of the account").fill(theirs["owner"])
+    page.keyboard.press("Enter")
+    expect(folders).to_have_text(["All pictures", "shoes"])
+
+    page.locator("#account-chip").click()
+    expect(folders).to_have_text(["All pictures", "drafts", "shoes"])
+
+
+def test_a_phone_shows_the_chosen_account_and_tag_before_many_folders(page, stack):
+    owner, *_ = [stored(stack, f"a long name {number}/a.jpg", tag="red")["owner"] for number in range(3)]
+    page.set_viewport_size({"width": 390, "height": 800})
+    visit_as_admin(page, stack, f"?owner={owner}")
+    expect(page.locator("#folders a")).to_have_count(4)
+    tag = page.locator("#tags").get_by_role("button", name="red")
+    expect(page.locator("#account-chip")).to_be_in_viewport(ratio=0.99)
+
+    tag.click()
+
+    expect(tag).to_have_attribute("aria-pressed", "true")
+    for chip in (tag, page.locator("#account-chip")):
+        expect(chip).to_be_in_viewport(ratio=0.99)

@@ -87,7 +87,7 @@ def test_the_search_shows_its_whole_hint_beside_a_long_name(page, gateway, issue
     }
     open_with_token(page, gateway, issuer, claims)
     search = page.locator("#search")
-    expect(search).to_have_attribute("placeholder", "Search names, tags, folders")
+    expect(search).to_have_attribute("placeholder", "Search names, tags, captions")
 
     search.evaluate("field => field.value = field.placeholder")
     assert search.evaluate("field => field.scrollWidth <= field.clientWidth")

@@ -55,6 +55,21 @@ def test_the_owner_sets_and_clears_the_times_in_the_browsers_zone(page, stack):
     assert read(stack, image)["public_until"] is None
 
 
+def test_a_picture_leaves_the_list_of_those_not_public_when_its_embargo_ends(page, stack):
+    image = stored(stack, "embargo.jpg", public_from=LATER)
+    stored(stack, "later.jpg", content=SMALL + b"later", public_from=LATER)
+    visit(page, stack.url)
+    chip = page.locator("#tags").get_by_role("button", name="Not public")
+    expect(chip).to_have_text("Not public 2")
+    change(stack, image, public_from=(datetime.now(UTC) + timedelta(seconds=5)).isoformat())
+    chip.click()
+    expect(page.locator(".row .name")).to_have_count(2)
+
+    # The periodic check comes later.
+    expect(page.locator(".row .name")).to_have_text(["later.jpg"], timeout=15_000)
+    expect(chip).to_have_text("Not public 1")
+
+
 def test_a_picture_that_isnt_public_is_shown_and_its_links_come_with_a_warning(page, stack):
     sized = stored(stack, "sized.jpg", processing="resize:400", public_from=LATER)
     stored(stack, "bare.jpg", processing="none", content=SMALL + b"bare", public_until=PAST)

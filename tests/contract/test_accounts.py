@@ -371,3 +371,27 @@ async def test_accounts_are_listed_for_admins_and_some_cannot_be_erased(world, i
         assert slug(await world.http.request(method, path, headers=ALICE)) == (403, "forbidden")
     for account in ("root", "bob", "source:a"):
         assert slug(await world.http.delete(f"{ACCOUNTS}/{account}", headers=ADMIN)) == (409, "account-in-use")
+
+
+async def test_accounts_are_found_by_the_beginning_of_their_id(world):
+    for owner in ("blog", "shop", "shop-2", "shop_3", "workshop"):
+        await world.images.add(image(owner=owner), HOUR)
+
+    async def found(**query):
+        page = (await world.http.get(ACCOUNTS, params=query, headers=ADMIN)).json()
+        return [each["account"] for each in page["items"]], page["next_cursor"]
+
+    first, cursor = await found(q="shop", limit=2)
+    rest, end = await found(q="shop", cursor=cursor)
+
+    assert (sorted(first + rest), end) == (["shop", "shop-2", "shop_3"], None)
+    assert await found(q="shop_") == (["shop_3"], None)
+
+
+@pytest.mark.parametrize("route", ["images", "tags", "folders"])
+async def test_a_star_lists_all_accounts_but_only_for_an_admin(world, route):
+    for who, name in ((ALICE, "a"), (BOB, "b")):
+        await upload(world, who, name, key=f"{name}/cat.jpg")
+
+    assert len((await world.http.get(f"/api/v1/{route}?owner=*", headers=ADMIN)).json()["items"]) == 2
+    assert (await world.http.get(f"/api/v1/{route}?owner=*", headers=ALICE)).status_code == 403

@@ -54,10 +54,12 @@ class AccountStore(SlottedStore):
         self._erasures = database.prepared(select(ERASURES))
 
     @searches
-    async def accounts(self, after: str | None, limit: int) -> Sequence[str]:
+    async def accounts(self, after: str | None, limit: int, beginning: str = "") -> Sequence[str]:
         """Returns up to `limit` accounts that have images, also in the trash, in the database's order of texts."""
         # A query for each account skips its other rows in the index. DISTINCT would read them all.
         first = select(_C.owner).where(~_C.deleted).order_by(_C.owner).limit(1)
+        if beginning:
+            first = first.where(_C.owner >= beginning, func.substr(_C.owner, 1, len(beginning)) == beginning)
         found: list[str] = []
         async with self._db.scanning() as connection:
             while len(found) < limit and (after := await connection.scalar(first.where(_C.owner > (after or "")))):
