@@ -225,6 +225,9 @@ class HiddenFile(TypedDict):
     reason: str | None
     binds_all: bool
     created_at: str | None
+    may_lift: bool
+    filename: str | None
+    still_refused_by: Literal["account", "sources"] | None
 
 
 class EndedImage(TypedDict):
@@ -233,6 +236,7 @@ class EndedImage(TypedDict):
     id: str
     owner: str
     key: str | None
+    filename: str
     is_copy: bool
     is_deleted: bool
 
@@ -242,6 +246,7 @@ class RemainingUse(TypedDict):
 
     kind: Literal["other-file", "watermarked-image", "more-watermarked-images", "watermarking-source"]
     image_id: str | None
+    filename: str | None
     source: str | None
     detail: str
 

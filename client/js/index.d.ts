@@ -165,16 +165,21 @@ export interface HiddenFile {
   /** An admin has taken it down, which binds every source. Only an admin can lift that. */
   binds_all: boolean
   created_at: string | null
+  may_lift: boolean
+  /** In a list: its image's present name, unless that is deleted. */
+  filename: string | null
+  /** After lifting: an admin's takedown still binds the account, or only its sources. */
+  still_refused_by: "account" | "sources" | null
 }
 
 export interface Takedown {
   hidden_file: HiddenFile
   /** The images that are now in the trash, or deleted because they were only a source's copies. */
-  ended: { id: string; owner: string; key: string | null; is_copy: boolean; is_deleted: boolean }[]
+  ended: { id: string; owner: string; key: string | null; filename: string; is_copy: boolean; is_deleted: boolean }[]
   /** The cache tags to purge from a CDN. */
   tags: string[]
   /** The uses that it couldn't end. `detail` says what to do. */
-  remaining: { kind: "other-file" | "watermarked-image" | "more-watermarked-images" | "watermarking-source"; image_id: string | null; source: string | null; detail: string }[]
+  remaining: { kind: "other-file" | "watermarked-image" | "more-watermarked-images" | "watermarking-source"; image_id: string | null; filename: string | null; source: string | null; detail: string }[]
   /** The seconds within which all gateways know. */
   effective_in: number
 }

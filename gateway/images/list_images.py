@@ -89,12 +89,16 @@ async def list_folders(
 async def list_hidden_files(
     ports: Ports, principal: Principal, *, owner: str | None, after: UUID | None, limit: int
 ) -> Sequence[HiddenFile]:
-    """Lists the files that one account refuses, by default the caller's. The owner `*` stands for all.
+    """Lists the files that one account refuses, by default the caller's.
 
-    Raises Forbidden as `list_images` does.
+    The owner `*` stands for all accounts that the caller may see. Raises Forbidden as `list_images` does.
     """
-    account = _listed_owner(principal, owner) or principal.subject
-    return await ports.hidden_files.list_hidden_files(None if owner == "*" else account, after=after, limit=limit)
+    owners: set[str] | None
+    if owner != "*":
+        owners = {_listed_owner(principal, owner) or principal.subject}
+    else:
+        owners = None if principal.is_admin else {principal.subject, *principal.also_sees}
+    return await ports.hidden_files.list_hidden_files(owners, after=after, limit=limit)
 
 
 def _listed_owner(principal: Principal, owner: str | None) -> str | None:

@@ -6,11 +6,16 @@ import { button, find, make } from "./dom.js"
 import { chosenAccount } from "./folders.js"
 import { nameTag } from "./names.js"
 import { user } from "./session.js"
-import { when } from "./words.js"
+import { shortId, when } from "./words.js"
 
 /** @typedef {import("./client/index.js").HiddenFile} HiddenFile */
 
 const PAGE = 50
+const ALLOWED = "is allowed again. A picture in the trash stays there until you restore it."
+const STILL_REFUSED = {
+  account: "is still refused, because an admin has taken it down too. Only an admin can lift that.",
+  sources: "can be uploaded or restored again. Sources still don't show it, because an admin has taken it down too.",
+}
 
 const part = (/** @type {string} */ id) => /** @type {HTMLElement} */ (find(id))
 const dialog = /** @type {HTMLDialogElement} */ (find("hidden-files"))
@@ -30,12 +35,16 @@ export function watchHiddenFiles() {
 }
 
 export function openHiddenFiles() {
+  if (!dialog.open) dialog.showModal()
+  readAnew()
+}
+
+function readAnew() {
   cursor = null
   list.replaceChildren()
   more.hidden = true
   status.textContent = "Reading the list …"
-  if (!dialog.open) dialog.showModal()
-  readPage()
+  return readPage()
 }
 
 /** Returns the first line that it has added. */
@@ -45,7 +54,7 @@ async function readPage() {
   const { signal } = reading
   problem.textContent = ""
   try {
-    const query = { limit: PAGE, cursor, owner: user().isAdmin ? chosenAccount() || "*" : null }
+    const query = { limit: PAGE, cursor, owner: (user().isAdmin && chosenAccount()) || "*" }
     const page = /** @type {{ items: HiddenFile[], next_cursor: string | null }} */ (await service.read("api/v1/hidden-files", { query, signal }))
     const lines = page.items.map(line)
     list.append(...lines)
@@ -62,44 +71,44 @@ async function readPage() {
   }
 }
 
-const nameOf = (/** @type {HiddenFile} */ { key, image_id }) => key ?? `Picture ${image_id}`
+const nameOf = (/** @type {HiddenFile} */ { filename, key }) => filename ?? key ?? "A deleted picture"
 
 /**
  * @param {HiddenFile} file
  * @returns {HTMLElement}
  */
 function line(file) {
-  const { reason, created_at, owner, binds_all } = file
+  const { image_id, key, reason, created_at, owner, binds_all, may_lift } = file
   const facts = [
+    key && key !== nameOf(file) && make("span", {}, "Path ", make("bdi", {}, key)),
     created_at && make("time", { dateTime: created_at }, when({ created_at })),
-    user().isAdmin && (owner ? make("span", {}, "Account ", nameTag(owner)) : make("span", {}, "An erased account")),
-    binds_all && make("span", {}, "Taken down by an admin"),
+    (user().isAdmin || owner !== user().id) && (owner ? make("span", {}, "Account ", nameTag(owner)) : make("span", {}, "An erased account")),
+    binds_all && make("span", {}, may_lift ? "Taken down by an admin" : "Taken down by an admin, so only an admin can lift it"),
+    make("span", { title: image_id }, `Picture ${shortId(image_id)}`),
   ]
   const words = make("div", {}, make("strong", {}, make("bdi", {}, nameOf(file))), reason && make("p", { dir: "auto" }, reason), make("small", {}, ...facts))
-  const lifter = button("Lift", () => lift(file, item), { className: "changes", ariaLabel: `Lift: ${nameOf(file)}` })
-  const item = make("li", { tabIndex: -1 }, words, lifter)
-  return item
+  const lifter = may_lift && button("Lift", () => lift(file), { className: "changes", ariaLabel: `Lift: ${nameOf(file)}` })
+  return make("li", { tabIndex: -1 }, words, lifter)
 }
 
-/**
- * @param {HiddenFile} file
- * @param {HTMLElement} item
- */
-async function lift(file, item) {
+/** @param {HiddenFile} file */
+async function lift(file) {
   const question = `Allow the file of “${nameOf(file)}” again?`
   const warning = "It can then be uploaded or restored, and a source that has it shows it again."
   if (!(await mayChange([file], { question, answer: "Lift", warning }))) return
   problem.textContent = status.textContent = ""
+  let outcome = "Somebody has lifted this already."
   try {
-    await service.allowFile(file.image_id)
+    const { still_refused_by } = /** @type {HiddenFile} */ (await service.read(`api/v1/hidden-files/${file.image_id}`, { method: "DELETE" }))
+    outcome = `The file of “${nameOf(file)}” ${still_refused_by ? STILL_REFUSED[still_refused_by] : ALLOWED}`
   } catch (/** @type {any} */ error) {
-    // With 404, somebody else has lifted it.
     if (error.status !== 404) {
       problem.textContent = `Not lifted: ${error.message}`
       return
     }
   }
-  item.remove()
-  status.textContent = `The file of “${nameOf(file)}” is allowed again. A picture in the trash stays there until you restore it.`
+  // The account's other lines of the same file have gone with it.
+  await readAnew()
+  status.textContent = outcome
   status.focus()
 }

@@ -4,7 +4,7 @@ import { whoseAre } from "./accounts.js"
 import { patient } from "./api.js"
 import { each } from "./bulk.js"
 import { named } from "./deleting.js"
-import { answerOf, find, make, say } from "./dom.js"
+import { answerOf, button, find, make, say, sayError } from "./dom.js"
 import { recount } from "./filter.js"
 import { rereadFolders } from "./folders.js"
 import { forget } from "./list.js"
@@ -17,9 +17,12 @@ import { plural } from "./words.js"
 
 /** @typedef {import("./client/index.js").Image} Image */
 /** @typedef {import("./client/index.js").Takedown} Takedown */
+/** @typedef {Takedown["remaining"][number]} Use */
 
 const part = (/** @type {string} */ id) => /** @type {HTMLElement} */ (find(id))
 const reasonField = /** @type {HTMLInputElement} */ (find("takedown-reason"))
+
+const typedReason = () => reasonField.value.trim() || undefined
 
 const refuseUndo = () => say("To undo a takedown, lift it in Hidden files. Then restore the picture from the trash.")
 
@@ -31,7 +34,7 @@ const refuseUndo = () => say("To undo a takedown, lift it in Hidden files. Then 
 export async function takeDown(images, onAgreed) {
   if (!(await isAgreed(images))) return false
   onAgreed?.()
-  const reason = reasonField.value.trim() || undefined
+  const reason = typedReason()
   /** @type {Takedown[]} */
   const takedowns = []
   const hasEnded = (/** @type {Image} */ image) => takedowns.some(({ ended }) => ended.some(({ id }) => id === image.id))
@@ -58,7 +61,7 @@ export async function takeDown(images, onAgreed) {
 }
 
 /** @param {Image[]} images */
-async function isAgreed(images) {
+async function isAgreed(images, reason = "") {
   const notes = [
     images.some(({ is_copy }) => is_copy) && "A source's copy can't just be deleted, because it would be fetched again. The file at the origin stays.",
     await whoseAre(images),
@@ -66,7 +69,7 @@ async function isAgreed(images) {
   ]
   part("takedown-title").textContent = `Take ${named(images)} down?`
   part("takedown-note").textContent = notes.filter(Boolean).join(" ")
-  reasonField.value = ""
+  reasonField.value = reason
   return (await answerOf(part("takedown-dialog"))) === "yes"
 }
 
@@ -76,31 +79,46 @@ async function isAgreed(images) {
  * @param {Takedown[]} takedowns
  */
 function showOutcome(images, takedowns) {
-  const ended = new Map(takedowns.flatMap((takedown) => takedown.ended).map((image) => [image.id, image]))
-  const remaining = new Map(takedowns.flatMap((takedown) => takedown.remaining).map((use) => [JSON.stringify(use), use]))
-  const tags = new Set(takedowns.flatMap((takedown) => takedown.tags))
-  const seconds = takedowns.reduce((longest, { effective_in }) => Math.max(longest, effective_in), 0)
-  const names = new Map(images.map(({ id, filename }) => [id, filename]))
-  part("taken-title").textContent = `${named(images)} ${images.length === 1 ? "is" : "are"} taken down`
-  part("taken-time").textContent = `The service stops showing the file ${seconds ? `within ${plural(seconds, "second")}` : "at once"}.`
-  part("taken-ended").replaceChildren(...[...ended.values()].map((image) => endedLine(image, names.get(image.id))))
-  part("taken-remaining").replaceChildren(...[...remaining.values()].map(remainingLine))
-  part("taken-tags").textContent = [...tags].join(" ")
-  part("taken-cdn").hidden = !tags.size
+  writeOutcome(images, takedowns)
   return answerOf(part("taken-dialog"))
 }
 
-/**
- * @param {Takedown["ended"][number]} image
- * @param {string} [filename]
- */
-function endedLine({ id, owner, key, is_deleted }, filename) {
-  const account = owner !== user().id && make("span", {}, " of ", nameTag(owner))
-  return make("li", {}, make("bdi", {}, key ?? filename ?? id), account, is_deleted ? " was a source's copy, and is deleted." : " is in the trash.")
+/** @type {(images: Image[], takedowns: Takedown[]) => void} */
+function writeOutcome(images, takedowns) {
+  const takeDownToo = async (/** @type {string} */ id) => {
+    const image = await patient.get(id)
+    if (!(await isAgreed([image], reasonField.value))) return
+    const takedown = await patient.takeDown(image, { reason: typedReason() })
+    writeOutcome([...images, image], [...takedowns, takedown])
+    part("taken-title").focus()
+  }
+  const isLeft = (/** @type {Use} */ use) => !images.some(({ id }) => id === use.image_id)
+  const ended = new Map(takedowns.flatMap((takedown) => takedown.ended).map((image) => [image.id, image]))
+  const remaining = new Map(takedowns.flatMap((takedown) => takedown.remaining.filter(isLeft)).map((use) => [JSON.stringify(use), use]))
+  const tags = new Set(takedowns.flatMap((takedown) => takedown.tags))
+  const seconds = takedowns.reduce((longest, { effective_in }) => Math.max(longest, effective_in), 0)
+  part("taken-title").textContent = `${named(images)} ${images.length === 1 ? "is" : "are"} taken down`
+  part("taken-time").textContent = `The service stops showing the file ${seconds ? `within ${plural(seconds, "second")}` : "at once"}.`
+  part("taken-ended").replaceChildren(...[...ended.values()].map(endedLine))
+  part("taken-remaining").replaceChildren(...[...remaining.values()].map((use) => remainingLine(use, takeDownToo)))
+  part("taken-tags").textContent = [...tags].join(" ")
+  part("taken-cdn").hidden = !tags.size
 }
 
-/** @param {Takedown["remaining"][number]} use */
-function remainingLine({ detail, image_id }) {
+/** @param {Takedown["ended"][number]} image */
+function endedLine({ owner, key, filename, is_deleted }) {
+  const path = key && key !== filename && make("span", {}, " at ", make("bdi", {}, key))
+  const account = owner !== user().id && make("span", {}, " of ", nameTag(owner))
+  return make("li", {}, make("bdi", {}, filename), path, account, is_deleted ? " was a source's copy, and is deleted." : " is in the trash.")
+}
+
+/** @type {(use: Use, takeDownToo: (id: string) => Promise<void>) => HTMLElement} */
+function remainingLine({ kind, detail, image_id, filename }, takeDownToo) {
+  if (kind === "other-file" && image_id) {
+    const words = " is another version, and is in the trash. Its file is still allowed. "
+    const taker = button("Take it down too", () => takeDownToo(image_id).catch(sayError), { ariaLabel: `Take it down too: ${filename}` })
+    return make("li", {}, make("bdi", {}, filename), words, taker)
+  }
   // In another tab, so that this list stays.
   const link = image_id && make("a", { href: `./#${image_id}`, target: "_blank" }, "Open that picture")
   return make("li", {}, `${detail} `, link)

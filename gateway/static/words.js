@@ -20,6 +20,9 @@ export const outOf = (count, total) => `${number.format(count)} of ${number.form
 // A source without an owner has an account of its own, which is named after the source. To add a person's name, use `labelOf` in names.js.
 export const accountName = (id) => id.replace(/^source:(.+)$/, "/s/$1/")
 
+// An image's id begins with a time, so its end tells it from others.
+export const shortId = (id) => id.slice(-8)
+
 // "insects, red" is two tags. Arabic, Chinese and Japanese keyboards have other commas.
 export const typedTags = (text) => text.split(/[,،，、]/).map((tag) => tag.trim()).filter(Boolean)
 

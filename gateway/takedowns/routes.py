@@ -51,12 +51,20 @@ class EndedImage(BaseModel):
     id: UUID
     owner: str
     key: str | None
+    filename: str
     is_copy: bool
     is_deleted: bool
 
     @classmethod
     def of(cls, image: Image) -> Self:
-        return cls(id=image.id, owner=image.owner, key=image.own_key, is_copy=image.is_copy, is_deleted=image.deleted)
+        return cls(
+            id=image.id,
+            owner=image.owner,
+            key=image.own_key,
+            filename=image.filename,
+            is_copy=image.is_copy,
+            is_deleted=image.deleted,
+        )
 
 
 class Remainder(BaseModel):
@@ -64,6 +72,7 @@ class Remainder(BaseModel):
 
     kind: Literal["other-file", "watermarked-image", "more-watermarked-images", "watermarking-source"]
     image_id: UUID | None = None
+    filename: str | None = Field(None, description="the name of an `other-file`")
     source: str | None = None
     detail: str
 
@@ -110,7 +119,7 @@ async def _take_down(gateway: Gateway, caller: Principal, file: HiddenFile, reas
     sources = [each for each in gateway.url_parser.sources.values() if caller.may_see(each.owner)]
     done = await take_down(gateway.ports, caller, file, reason, sources, settings.signing_keys)
     resource = TakedownResource(
-        hidden_file=HiddenFileResource.of(done.hidden_file),
+        hidden_file=HiddenFileResource.of(done.hidden_file, caller),
         ended=[EndedImage.of(image) for image in done.ended],
         tags=done.tags,
         remaining=_remainders(done),
@@ -124,6 +133,7 @@ def _remainders(done: TakenDown) -> list[Remainder]:
         Remainder(
             kind="other-file",
             image_id=image_id,
+            filename=done.filenames.get(image_id),
             detail=f"The image {image_id} has had the same key, and is in the trash. But its file is another, and is "
             "still allowed. If it shows the same, take it down too.",
         )

@@ -32,6 +32,7 @@ class TakenDown(NamedTuple):
         other_files: Images that have had the same key, but have another file, which stays allowed.
         watermarked: Images with a rendition that bears one of them as a watermark.
         has_more_watermarked: There may be further such images.
+        filenames: The file names of `other_files`.
         watermarking: The names of the sources whose `defaults` draw one of them by its id.
     """
 
@@ -41,6 +42,7 @@ class TakenDown(NamedTuple):
     other_files: list[UUID]
     watermarked: list[UUID]
     has_more_watermarked: bool
+    filenames: dict[UUID, str]
     watermarking: list[str]
 
 
@@ -89,6 +91,7 @@ async def take_down(
         other_files=traces.other_files,
         watermarked=list(dict.fromkeys(watermarked)),
         has_more_watermarked=len(watermarked) == MAX_WATERMARKED,
+        filenames=await ports.hidden_files.filenames(traces.other_files),
         watermarking=[source.name for source in sources if _draws_one_of(source, image_ids)],
     )
 

@@ -109,6 +109,29 @@ def test_a_sources_copies_are_taken_down_in_place_of_deleted(page, shop, origin)
     assert upload["sha256"] not in [hidden["sha256"] for hidden in hidden_files(shop)]
     assert [shop.http.get(f"/s/supplier/{name}?w=60").status_code for name in contents] == [404] * 4
 
+    outcome.get_by_role("button", name="Done").click()
+    page.get_by_role("button", name="Hidden files").click()
+    expect(page.locator("#hidden-list li", has_text="gone-a.jpg")).to_contain_text("Lift")
+    expect(page.locator("#hidden-list")).not_to_contain_text("source:")
+
+
+def test_another_version_is_taken_down_from_the_outcome(page, stack):
+    earlier = stored(stack, "earlier.jpg", key="versions.jpg")
+    user = stack.as_user()
+    current = stack.upload(user, SMALL + b"new", "current.jpg", key="versions.jpg", replace="true").json()
+    stack.final(user, current["id"])
+    opened(page, stack, current).get_by_role("button", name="Take down").click()
+    page.get_by_label("Reason").fill("Court order")
+    agree(page)
+
+    page.get_by_role("button", name="Take it down too: earlier.jpg").click()
+    agree(page)
+
+    expect(page.locator("#taken-title")).to_have_text("2 pictures are taken down")
+    expect(page.locator("#taken-remaining li")).to_have_count(0)
+    reasons = {hidden["image_id"]: hidden["reason"] for hidden in hidden_files(stack)}
+    assert reasons == {earlier["id"]: "Court order", current["id"]: "Court order"}
+
 
 def test_a_refused_restore_leads_to_the_list_which_lifts_the_takedown(page, stack):
     image = stored(stack, "back.jpg", key="<i>back.jpg")
@@ -120,7 +143,8 @@ def test_a_refused_restore_leads_to_the_list_which_lifts_the_takedown(page, stac
     expect(page.locator("#undo")).to_contain_text("“back.jpg” is taken down or hidden")
     page.get_by_role("button", name="Open hidden files").click()
     files = page.get_by_role("dialog", name="Hidden files")
-    expect(files.locator("li strong")).to_have_text("<i>back.jpg")
+    expect(files.locator("li strong")).to_have_text("back.jpg")
+    expect(files.locator("li small")).to_contain_text("Path <i>back.jpg")
     expect(files.locator("li p")).to_have_text(MARKUP)
     expect(files.locator("li time")).to_be_visible()
     assert_accessible(page)
@@ -139,18 +163,17 @@ def test_only_an_admin_lifts_an_admins_takedown_and_sees_all_accounts(page, stac
     visit(page, stack.url)
     files = page.get_by_role("dialog", name="Hidden files")
 
-    def lift():
-        page.get_by_role("button", name="Hidden files").click()
-        expect(files.locator("li")).to_contain_text("Taken down by an admin")
-        files.get_by_label("Lift: bound.jpg").click()
-        page.locator("#question").get_by_role("button", name="Lift").click()
-
-    lift()
-    expect(files.get_by_role("alert")).to_contain_text("Not lifted:")
+    page.get_by_role("button", name="Hidden files").click()
+    expect(files.locator("li")).to_contain_text("only an admin can lift it")
+    expect(files.get_by_role("button", name="Lift")).to_have_count(0)
     files.get_by_role("button", name="Done").click()
+
     page.get_by_label("Demo user").select_option("admin-user")
     expect(page.locator("body.admin #page")).to_be_visible()
-    lift()
+    page.get_by_role("button", name="Hidden files").click()
+    files.get_by_label("Lift: bound.jpg").click()
+    page.locator("#question").get_by_role("button", name="Lift").click()
+    expect(files.get_by_role("status")).to_contain_text("is allowed again")
     expect(files.locator("li")).to_have_count(0)
     assert hidden_files(stack) == []
 
@@ -173,7 +196,7 @@ def test_the_list_is_paged_and_has_the_files_of_hide(page, stack):
     files.get_by_role("button", name="Show more").click()
 
     expect(files.locator("li")).to_have_count(3)
-    assert set(files.locator("strong").all_inner_texts()) == {f"Picture {image['id']}" for image in images}
+    assert set(files.locator("strong").all_inner_texts()) == {image["filename"] for image in images}
     expect(files.get_by_role("button", name="Show more")).to_be_hidden()
 
 

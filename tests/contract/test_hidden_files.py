@@ -50,8 +50,8 @@ async def test_an_owners_hidden_files_are_listed_in_pages(images):
     await refuse(images, new("a", owner="bob"))
     first, second, third = sorted(own, key=lambda each: each.image_id)
 
-    assert await images.list_hidden_files(first.owner, after=None, limit=2) == [first, second]
-    assert await images.list_hidden_files(first.owner, after=second.image_id, limit=2) == [third]
+    assert await images.list_hidden_files([first.owner], after=None, limit=2) == [first, second]
+    assert await images.list_hidden_files([first.owner], after=second.image_id, limit=2) == [third]
 
 
 async def test_a_sync_cannot_overtake_the_waiting_copy(images):

@@ -234,3 +234,37 @@ async def test_only_an_admins_takedown_outlasts_the_erasure_until_it_is_lifted(a
     assert (await lift(alice, image, ADMIN)).status_code == 200
     alice.restart()
     assert await alice.statuses("/s/press/unseen.jpg") == [200]
+
+
+async def hidden_files(alice, caller=ALICE):
+    response = await alice.http.get("/api/v1/hidden-files?owner=*", headers=caller)
+    return response.raise_for_status().json()["items"]
+
+
+async def test_the_list_has_present_names_and_says_who_may_lift(alice):
+    image = await alice.upload()
+    await alice.http.post(f"/api/v1/images/{image['id']}/takedown", headers=ADMIN)
+    await alice.change(image, filename="renamed.jpg")
+
+    for caller, expected in (ALICE, [("renamed.jpg", False)]), (ADMIN, [("renamed.jpg", True)]), (BOB, []):
+        assert [(each["filename"], each["may_lift"]) for each in await hidden_files(alice, caller)] == expected
+    await alice.http.delete(f"/api/v1/images/{image['id']}", headers=ALICE)
+    assert [each["filename"] for each in await hidden_files(alice)] == [None]
+
+
+async def test_lifting_says_that_an_admins_takedown_still_binds_the_account(alice):
+    image, twin = await alice.upload(), await alice.upload(key=None)
+    await alice.take_down(image)
+    await alice.http.post(f"/api/v1/images/{twin['id']}/takedown", headers=ADMIN)
+
+    assert (await lift(alice, image)).json()["still_refused_by"] == "account"
+    assert (await lift(alice, twin, ADMIN)).json()["still_refused_by"] is None
+
+
+async def test_lifting_says_that_a_takedown_in_another_account_still_binds_the_sources(alice):
+    image = await alice.upload()
+    await alice.take_down(image)
+    (await alice.http.post("/api/v1/takedowns", json={"url": OF_BOB}, headers=ADMIN)).raise_for_status()
+
+    assert (await lift(alice, image)).json()["still_refused_by"] == "sources"
+    assert await alice.statuses(UNSEEN) == [404]

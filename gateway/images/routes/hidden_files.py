@@ -1,5 +1,6 @@
 """Routes that keep a hidden image's file from coming back, list such files, and allow one again."""
 
+from dataclasses import asdict
 from datetime import datetime
 from typing import Annotated, Self
 from uuid import UUID
@@ -7,11 +8,12 @@ from uuid import UUID
 from fastapi import APIRouter, Path, Request, Response
 from pydantic import BaseModel, BeforeValidator, Field
 
+from common.domain.accounts.principal import Principal
 from common.domain.images.hidden_files import HIDDEN_FILES, HiddenFile
 from gateway.auth import Caller, CallerOrReader
 from gateway.http.negotiation import require_json
 from gateway.images.get_image import image_id_of
-from gateway.images.hide_file import allow_file, refuse_file
+from gateway.images.hide_file import Refuser, allow_file, may_lift, refuse_file, still_refused_by
 from gateway.images.list_images import list_hidden_files
 from gateway.images.routes.listing import Owner
 from gateway.problems import DOCUMENTED
@@ -33,10 +35,17 @@ class HiddenFileResource(BaseModel):
     reason: str | None
     binds_all: bool = Field(description="an admin has taken it down, so no source of any account shows it")
     created_at: datetime | None
+    may_lift: bool = Field(description="you may allow it again")
+    filename: str | None = Field(None, description="in a list: its image's present name, unless that is deleted")
+    still_refused_by: Refuser | None = Field(
+        None, description="after lifting: an admin's takedown still binds the `account`, or only its `sources`"
+    )
 
     @classmethod
-    def of(cls, hidden_file: HiddenFile) -> Self:
-        return cls.model_validate(hidden_file, from_attributes=True)
+    def of(cls, hidden_file: HiddenFile, caller: Principal, filename: str | None = None) -> Self:
+        return cls.model_validate(
+            asdict(hidden_file) | {"may_lift": may_lift(caller, hidden_file), "filename": filename}
+        )
 
 
 class HiddenFilePage(BaseModel):
@@ -63,12 +72,13 @@ async def hidden_file_page(
     cursor: Cursor = None,
     owner: Owner = None,
 ) -> Response:
-    """The files that your account refuses, or those of `owner`. An admin gets all with `owner=*`."""
+    """The files that your account refuses, or those of `owner`. `owner=*` lists all that you may see."""
     require_json(request.headers)
     after = None if cursor is None else position_in(cursor, caller.subject, owner)
     with gateway.limits.paid_by(caller.payer):
         found = await list_hidden_files(gateway.ports, caller, owner=owner, after=after, limit=limit + 1)
-    items = [HiddenFileResource.of(each) for each in found[:limit]]
+        names = await gateway.ports.hidden_files.filenames([each.image_id for each in found[:limit]])
+    items = [HiddenFileResource.of(each, caller, names.get(each.image_id)) for each in found[:limit]]
     next_cursor = cursor_of(items[-1].image_id, caller.subject, owner) if len(found) > limit else None
     return json_response(HiddenFilePage(items=items, next_cursor=next_cursor), NOT_CACHED)
 
@@ -77,7 +87,7 @@ async def refuse_hidden_file(caller: Caller, gateway: InGateway, image_id: Image
     """From now on, uploading, restoring or moving this image's file gets `409` in its account."""
     async with gateway.limits.changes.slot(caller.payer):
         hidden_file = await refuse_file(gateway.ports, caller, image_id)
-    return json_response(HiddenFileResource.of(hidden_file))
+    return json_response(HiddenFileResource.of(hidden_file, caller))
 
 
 async def allow_hidden_file(caller: Caller, gateway: InGateway, image_id: ImageIdInPath) -> Response:
@@ -85,4 +95,7 @@ async def allow_hidden_file(caller: Caller, gateway: InGateway, image_id: ImageI
 Only an admin can lift an admin's takedown."""
     async with gateway.limits.changes.slot(caller.payer):
         hidden_file = await allow_file(gateway.ports, caller, image_id)
-    return json_response(HiddenFileResource.of(hidden_file))
+        lifted = HiddenFileResource.of(hidden_file, caller)
+        sources = gateway.url_parser.sources.values()
+        lifted.still_refused_by = await still_refused_by(gateway.ports, hidden_file, sources)
+    return json_response(lifted)

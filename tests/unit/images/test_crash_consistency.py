@@ -719,7 +719,7 @@ APART |= {"keys.mark_linked"}
 # Each is one statement that can be repeated: see tests/contract/test_hidden_files.py.
 APART |= {"hidden_files.of_file"}
 APART |= {"hidden_files.add_hidden_file", "hidden_files.hidden_file", "hidden_files.remove_hidden_file"}
-APART |= {"hidden_files.list_hidden_files"}
+APART |= {"hidden_files.list_hidden_files", "hidden_files.binds_all_sources", "hidden_files.filenames"}
 # These only write rows, in transactions, and can be repeated: see tests/contract/test_takedowns.py.
 APART |= {"images.record_takedown", "images.end_taken_down"}
 # This changes nothing that a killed process could lose, see test_keep_copy.py.

@@ -2,6 +2,7 @@
 
 from uuid import UUID
 
+from common.domain.accounts.principal import Principal
 from tests.support.api.fake_cloud import BLUE, RED, cloud, refusal, signed
 from tests.support.api.gateway import ADMIN, ALICE, BOB, slug
 from tests.support.api.tickets import send, ticket
@@ -32,6 +33,17 @@ async def test_only_the_owner_or_an_admin_decides(world):
 
     assert (await world.http.delete(address, headers=ADMIN)).status_code == 200
     assert slug(await world.http.delete(address, headers=ALICE)) == (404, "not-found")
+
+
+async def test_a_user_lists_the_files_of_every_account_that_they_see_and_no_others(world):
+    image_id = await world.uploaded()
+    await world.http.put(f"{HIDDEN}/{image_id}", headers=ALICE)
+    world.tokens.principals["demo"] = Principal(subject="demo", also_sees=frozenset({"alice"}))
+    demo = {"Authorization": "Bearer demo"}
+
+    for caller, query, expected in (demo, "?owner=*", [str(image_id)]), (demo, "", []), (BOB, "?owner=*", []):
+        listed = await world.http.get(HIDDEN + query, headers=caller)
+        assert [each["image_id"] for each in listed.json()["items"]] == expected
 
 
 async def test_cloudinarys_upload_and_rename_are_refused():

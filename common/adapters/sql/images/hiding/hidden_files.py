@@ -3,8 +3,9 @@
 An ordinary upload asks within its INSERT, so it needs no further statement.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import asdict
+from itertools import batched
 from typing import Any
 from uuid import UUID
 
@@ -17,6 +18,7 @@ from common.domain.images.hidden_files import HiddenFile
 from common.domain.images.image import Upload
 from common.ports.store_slots import SlottedStore, changes, reads, searches
 
+_IDS_AT_ONCE = 1000
 _H = HIDDEN_FILES.c
 _BINDS_IMAGE = (_H.owner == bindparam("file_owner", type_=Text)) | (_H.binds_all & bindparam("is_copy", type_=Boolean))
 _HAS_FILE = _BINDS_IMAGE & (_H.sha256 == bindparam("file_sha256", type_=Text))
@@ -66,13 +68,30 @@ class HiddenFileStore(SlottedStore):
         return None if row is None else HiddenFile(**row)
 
     @searches
-    async def list_hidden_files(self, owner: str | None, *, after: UUID | None, limit: int) -> Sequence[HiddenFile]:
-        """Returns the owner's records (None: everybody's) in the order of their image ids, beginning behind `after`."""
+    async def list_hidden_files(
+        self, owners: Collection[str] | None, *, after: UUID | None, limit: int
+    ) -> Sequence[HiddenFile]:
+        """Returns the owners' records (None: everybody's) in the order of their image ids, beginning behind `after`."""
         query = select(HIDDEN_FILES).order_by(_H.image_id).limit(limit)
-        if owner is not None:
-            query = query.where(_H.owner == owner)
+        if owners is not None:
+            query = query.where(_H.owner.in_(owners))
         result = await self._db.execute(query.where(_H.image_id > after) if after else query)
         return [HiddenFile(**row) for row in result.mappings()]
+
+    @reads
+    async def binds_all_sources(self, sha256: str) -> bool:
+        """Whether an admin has taken this file down, in any account."""
+        result = await self._db.execute(select(_H.image_id).where(_H.sha256 == sha256, _H.binds_all).limit(1))
+        return result.first() is not None
+
+    @searches
+    async def filenames(self, image_ids: Sequence[UUID]) -> dict[UUID, str]:
+        """Returns the present file name of each of these images that isn't deleted."""
+        names: dict[UUID, str] = {}
+        for batch in batched(image_ids, _IDS_AT_ONCE, strict=False):
+            query = select(IMAGES.c.id, IMAGES.c.filename).where(IMAGES.c.id.in_(batch), ~IMAGES.c.deleted)
+            names |= {row.id: row.filename for row in await self._db.execute(query)}
+        return names
 
     @changes
     async def remove_hidden_file(self, hidden_file: HiddenFile, *, with_admins: bool = True) -> None:
