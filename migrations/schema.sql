@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0082, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0083, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -40,6 +40,8 @@ CREATE INDEX audit_by_filename_hash ON audit_entries USING btree (filename_hash,
 CREATE INDEX audit_by_key_hash ON audit_entries USING btree (key_hash, at, id) WHERE key_hash IS NOT NULL;
 
 CREATE INDEX audit_by_old_key_hash ON audit_entries USING btree (old_key_hash, at, id) WHERE old_key_hash IS NOT NULL;
+
+CREATE INDEX audit_by_short_id ON audit_entries USING btree (substr(target, 29), at, id);
 
 CREATE INDEX audit_by_target ON audit_entries USING btree (target, at, id);
 

@@ -507,6 +507,8 @@ export interface AuditEntry {
   request_id: string | null
   actor_name: string | null
   account_name: string | null
+  /** It was found by `picture`, but made under another name. */
+  by_earlier_name: boolean
 }
 
 /** `images` includes the trash. Only a source's own account has `source` and `cached_bytes`. */

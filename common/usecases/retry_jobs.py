@@ -4,13 +4,16 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from uuid import UUID
 
-from common.domain.images.rendition import AskedBy
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import Actor
+from common.domain.images.rendition import AskedBy, FailureCode
 from common.domain.jobs.job import Job
 from common.domain.jobs.job_selection import JobSelection
 from common.errors import InvalidParameter, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, about, log
 from common.ports import Ports
 from common.usecases.announce import cache_image
+from common.usecases.record_action import record_action
 
 # Other writers wait for one batch at most.
 BATCH = 100
@@ -19,7 +22,7 @@ MAX_COUNTED = 20_000
 
 
 async def retry_page(
-    ports: Ports, selection: JobSelection, before: UUID | None, *, dry_run: bool = False
+    ports: Ports, selection: JobSelection, before: UUID | None, *, actor: Actor, dry_run: bool = False
 ) -> tuple[int, UUID | None]:
     """Retries up to MAX_JOBS jobs, or only counts up to MAX_COUNTED.
 
@@ -40,7 +43,14 @@ async def retry_page(
         return len(ids), last
     if selection.state == "delayed":
         return await end_pauses(ports, ids), last
-    return len([job async for job in retry_jobs(ports, ids)]), last
+    owners: set[str] = set()
+    retried = 0
+    async for job in retry_jobs(ports, ids):
+        if selection.code is FailureCode.CANCELLED and job.owner not in owners:
+            owners.add(job.owner)
+            await record_action(ports, actor, Action.JOBS_RESTORE, job.owner)
+        retried += 1
+    return retried, last
 
 
 async def end_pauses(ports: Ports, job_ids: Sequence[UUID]) -> int:

@@ -3,6 +3,7 @@
 The names and types of an entry are part of the contract.
 """
 
+import re
 from contextlib import suppress
 from datetime import datetime
 from uuid import UUID
@@ -17,6 +18,7 @@ from common.ports import Ports
 from gateway.accounts.read_names import known_names
 
 _ACTOR_KINDS = ("user", "key", "ticket", "source")
+_SHORT_ID = re.compile(r"[0-9a-f]{8}")
 
 
 class AuditEntryResource(BaseModel, from_attributes=True):
@@ -31,6 +33,7 @@ class AuditEntryResource(BaseModel, from_attributes=True):
     request_id: str | None
     actor_name: str | None = Field(None, description="the present name of a `user:`, if one is known")
     account_name: str | None = Field(None, description="the account's present name, if one is known")
+    by_earlier_name: bool = Field(False, description="it was found by `picture`, but made under another name")
 
 
 def check_may_read(caller: Principal) -> None:
@@ -52,10 +55,12 @@ def audit_filter(
     """
     if since and until and until < since:
         raise InvalidParameter("until", "must not be earlier than `since`")
+    typed = (target or "").strip().lower()
     return AuditFilter(
         accounts=_spellings(account),
         actors=_actors(actor),
         targets=_spellings(target),
+        short_id=typed if _SHORT_ID.fullmatch(typed) else None,
         picture=checked_key(picture, "picture"),
         since=since,
         until=until,
@@ -70,7 +75,8 @@ async def list_entries(
     page = [AuditEntryResource.model_validate(entry) for entry in entries[:limit]]
     people = {each.actor: each.actor.removeprefix("user:") for each in page if each.actor.startswith("user:")}
     names = await known_names(ports, [*people.values(), *(each.account for each in page)])
-    for each in page:
+    for each, entry in zip(page, entries, strict=False):
+        each.by_earlier_name = only.picture is not None and not entry.has_name(only.picture)
         each.actor_name = names.get(people[each.actor]) if each.actor in people else None
         each.account_name = names.get(each.account)
     return page, (page[-1].at, page[-1].id) if len(entries) > limit else None

@@ -28,7 +28,9 @@ Actor = Annotated[
     Query(max_length=300, pattern=r"^[^\x00-\x1f\x7f]+$", description="only this actor, with or without its prefix"),
 ]
 Target = Annotated[
-    str | None, PRINTABLE, Query(description="the id of an image or a webhook, or the name of an API key")
+    str | None,
+    PRINTABLE,
+    Query(description="the id of an image or a webhook, its last 8 characters, or the name of an API key"),
 ]
 Picture = Annotated[
     str | None,

@@ -70,4 +70,4 @@ async def retry_all(
         raise Forbidden(
             "Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image."
         )
-    return await retry_page(ports, selection, before, dry_run=dry_run)
+    return await retry_page(ports, selection, before, actor=caller.actor, dry_run=dry_run)

@@ -1,9 +1,11 @@
 // One entry of the audit trail in words: when, who and what.
 
 import { activityAddress } from "./address.js"
-import { make } from "./dom.js"
+import { button, make, sayError } from "./dom.js"
 import { labelOf, noteName } from "./names.js"
 import { user } from "./session.js"
+import { accountName, shortId } from "./words.js"
+import { askAndRestore } from "./workers-bulk.js"
 
 /** @typedef {import("./client/index.js").AuditEntry} AuditEntry */
 
@@ -34,6 +36,7 @@ const ACTIONS = {
   "webhook.change": ["Changed the webhook "],
   "webhook.delete": ["Deleted the webhook "],
   "jobs.cancel": ["Cancelled waiting jobs"],
+  "jobs.restore": ["Queued cancelled jobs again"],
   "quota.set": ["Set the quota"],
   "account.erase": ["Erased the account"],
 }
@@ -47,7 +50,7 @@ const timesOfUploads = new Intl.DateTimeFormat(undefined, { dateStyle: "medium",
  * Makes a link to all entries with this value. <bdi> keeps right-to-left names from reordering the sentence.
  * @type {(filter: string, value: string, text?: string) => HTMLElement}
  */
-const searchLink = (filter, value, text = value) => make("a", { href: activityAddress({ [filter]: value }), className: filter, title: value }, make("bdi", {}, text))
+const searchLink = (filter, value, text = value) => make("a", { href: activityAddress({ [filter]: value }), className: filter, title: filter === "target" ? value : accountName(value) }, make("bdi", {}, text))
 
 /** @param {string} actor */
 function who(actor) {
@@ -61,7 +64,7 @@ function who(actor) {
  * Returns the id of the image that an entry is about, if any.
  * @param {AuditEntry} entry
  */
-export const imageIdOf = ({ action, target }) => (/^(image|file)\./.test(action) ? target : null)
+export const imageIdOf = ({ action, target }) => (/^(image|original|file)\./.test(action) ? target : null)
 
 /**
  * Tells pictures of one name apart, also deleted ones. Their ids are UUIDv7, which begin with a time and end at random.
@@ -71,29 +74,38 @@ function whichPicture(id) {
   const milliseconds = /^([\da-f]{8}-[\da-f]{4})-7/.exec(id)?.[1].replace("-", "")
   if (!milliseconds) return []
   const added = new Date(Number.parseInt(milliseconds, 16))
-  return [` · Picture ${id.slice(-8)}, added `, make("time", { dateTime: added.toISOString() }, timesOfUploads.format(added))]
+  return [` · Picture ${shortId(id)}, added `, make("time", { dateTime: added.toISOString() }, timesOfUploads.format(added))]
 }
 
 /**
- * `picture` is the file name or image key that found the entries. No other name is known for a deleted image.
- * @type {(entries: AuditEntry[], picture?: string) => HTMLElement[]}
+ * `picture` is the file name or image key that found the entries. The trail keeps no readable name, so no other is known for a deleted image.
+ * @type {(entries: AuditEntry[], picture: string | undefined, onChange: () => void) => HTMLElement[]}
  */
-export function entryRows(entries, picture) {
+export function entryRows(entries, picture, onChange) {
   for (const { actor, actor_name, account, account_name } of entries) {
     noteName(account, account_name)
     if (actor.startsWith("user:")) noteName(actor.slice("user:".length), actor_name)
   }
-  return entries.map((entry) => entryRow(entry, picture))
+  return entries.map((entry) => entryRow(entry, picture, onChange))
 }
 
-/** @type {(entry: AuditEntry, picture?: string) => HTMLElement} */
-function entryRow(entry, picture) {
-  const { at, actor, action, account, target } = entry
+/** @type {(entry: AuditEntry, picture: string | undefined, onChange: () => void) => HTMLElement} */
+function entryRow(entry, picture, onChange) {
+  const { at, actor, action, account, target, by_earlier_name } = entry
   const imageId = imageIdOf(entry)
   // A later version may record other actions.
   const [before, after] = ACTIONS[action] ?? [`${action} `]
   const time = make("time", { dateTime: at }, times.format(new Date(at)))
-  const what = make("p", { className: "what" }, before, target && searchLink("target", target, picture), after)
-  const where = make("small", {}, "Account ", searchLink("account", account, labelOf(account)), ...(imageId ? whichPicture(imageId) : []))
-  return make("li", { tabIndex: -1 }, time, make("p", { className: "who" }, ...who(actor)), make("div", {}, what, where))
+  const name = (!by_earlier_name && picture) || (imageId ? shortId(imageId) : undefined)
+  const what = make("p", { className: "what" }, before, target && searchLink("target", target, name), after)
+  const earlier = by_earlier_name ? [" · Earlier named ", make("bdi", {}, picture)] : []
+  const where = make("small", {}, "Account ", searchLink("account", account, labelOf(account)), ...(imageId ? whichPicture(imageId) : []), ...earlier)
+  const undo = action === "jobs.cancel" && restoreButton(account, onChange)
+  return make("li", { tabIndex: -1 }, time, make("p", { className: "who" }, ...who(actor)), make("div", {}, what, where, undo))
+}
+
+/** @type {(account: string, onChange: () => void) => HTMLElement} */
+function restoreButton(account, onChange) {
+  const restore = async () => (await askAndRestore(account)) && onChange()
+  return button("Queue again", () => restore().catch(sayError), { className: "restore", ariaLabel: `Queue again: cancelled jobs of ${labelOf(account)}` })
 }

@@ -67,6 +67,12 @@ function search() {
   readFirstPage(query.get("as") === "picture" ? { ...filters, as: "picture" } : filters, searching.signal)
 }
 
+// The button that had the focus goes with the list.
+function searchAgain() {
+  search()
+  status.focus()
+}
+
 /** @param {AbortSignal} signal */
 const withTimeout = (signal) => AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MILLISECONDS)])
 
@@ -106,7 +112,7 @@ async function readPage(filters, cursor, signal) {
   try {
     const request = { query: { ...filters, cursor, limit: PAGE_SIZE }, signal: withTimeout(signal) }
     const { items, next_cursor } = /** @type {{ items: AuditEntry[], next_cursor: string | null }} */ (await service.read("api/v1/audit", request))
-    const rows = entryRows(items, filters.picture)
+    const rows = entryRows(items, filters.picture, searchAgain)
     list.append(...rows)
     for (const id of items.map(imageIdOf)) if (id) imageIds.add(id)
     status.textContent = summary(filters, Boolean(next_cursor))
@@ -121,7 +127,7 @@ async function readPage(filters, cursor, signal) {
 /** @type {(filters: Record<string, string>, hasMore: boolean) => string} */
 function summary(filters, hasMore) {
   const count = list.childElementCount
-  const namesakes = filters.picture && imageIds.size > 1 ? ` about ${imageIds.size.toLocaleString("en")} different pictures` : ""
+  const namesakes = (filters.picture || filters.target) && imageIds.size > 1 ? ` about ${imageIds.size.toLocaleString("en")} different pictures` : ""
   if (count) return `${count.toLocaleString("en")} ${count === 1 ? "entry" : "entries"}${namesakes}${hasMore ? " so far" : ""}`
   if (!choices.hidden) return "Choose one of the matches above."
   if (filters.picture) return `${NO_MATCH} ${BY_LINK}`
@@ -135,9 +141,10 @@ function summary(filters, hasMore) {
 async function showPictures(entries, rows, signal) {
   /** @type {Map<string, import("./client/index.js").Image | null>} */
   const images = new Map()
-  for (const [index, { action, target }] of entries.entries()) {
-    if (!target || !action.startsWith("image.")) continue
-    if (action === "image.delete") images.set(target, null)
+  for (const [index, entry] of entries.entries()) {
+    const target = imageIdOf(entry)
+    if (!target) continue
+    if (entry.action === "image.delete") images.set(target, null)
     try {
       if (!images.has(target)) images.set(target, await service.get(target))
     } catch (/** @type {any} */ error) {

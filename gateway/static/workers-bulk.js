@@ -2,6 +2,9 @@
 // A call whose response is lost is repeated, and then finds its jobs changed already. So the responses' numbers may be too low.
 
 import { patient } from "./api.js"
+import { confirmed, say } from "./dom.js"
+import { labelOf } from "./names.js"
+import { plural } from "./words.js"
 
 /** @typedef {{ jobs: number, next_cursor: string | null, started_at?: string, ended_at?: string }} Page */
 
@@ -48,4 +51,22 @@ export async function retryJobs(selection, onProgress) {
     if (next_cursor) onProgress(queued, queued / Math.max(total, queued, 1))
   }
   return Math.max(total, queued)
+}
+
+/**
+ * Undoes all cancellations of an account, wherever they were made. Returns whether it has queued jobs.
+ * @param {string} owner
+ */
+export async function askAndRestore(owner) {
+  const selection = { owner, code: "cancelled" }
+  const total = await countRetries(selection)
+  if (!total) {
+    say(`No job of ${labelOf(owner)} is cancelled any more.`)
+    return false
+  }
+  const question = `Queue ${plural(total, "cancelled job")} of ${labelOf(owner)} again? This undoes all cancellations in that account.`
+  if (!(await confirmed(question, `Queue ${plural(total, "job")}`))) return false
+  const queued = await retryJobs(selection, (soFar) => say(`${plural(soFar, "job")} queued again so far.`))
+  say(`${plural(queued, "job")} queued again.`)
+  return true
 }

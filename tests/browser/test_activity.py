@@ -26,7 +26,7 @@ def test_a_link_finds_who_deleted_its_picture(page, stack):
 
     search(page, "Picture or key", gone["renditions"]["small"]["result"]["url"])
 
-    expect(what).to_have_text([f"Deleted the picture {gone['id']} for good"])
+    expect(what).to_have_text([f"Deleted the picture {gone['id'][-8:]} for good"])
     expect(who).to_have_text(f"User user ({gone['owner'][:8]})")
     search(page, "Account", "nobody")
     expect(status).to_contain_text("No entry matches")
@@ -39,7 +39,7 @@ def test_a_link_finds_who_deleted_its_picture(page, stack):
     expect(who.first).to_contain_text("User admin-user")
     search(page, "Picture or key", "")
     search(page, "Done by", gone["owner"])
-    expect(what.first).to_contain_text(gone["id"])
+    expect(what.first).to_contain_text(gone["id"][-8:])
 
 
 def test_a_picture_leads_to_its_entries_also_from_the_trash(page, stack):

@@ -11,15 +11,21 @@ from tests.browser.services import run_in_thread
 
 
 def test_an_earlier_file_name_finds_the_deletion(page, stack):
-    url = stored(stack, "draft.jpg")["links"]["self"]
+    image = stored(stack, "draft.jpg")
+    url, short = image["links"]["self"], image["id"][-8:]
     stack.http.patch(url, headers=stack.as_user(), json={"filename": "final.jpg"}).raise_for_status()
     stack.http.delete(url, headers=stack.as_user()).raise_for_status()
 
     open_as_admin(page, f"{stack.url}/?view=activity&target=draft.jpg")
 
-    expect(page.locator("#activity .what")).to_have_text(
-        ["Deleted the picture draft.jpg for good", "Changed the file name of the picture draft.jpg"]
-    )
+    words = [f"Deleted the picture {short} for good", f"Changed the file name of the picture {short}"]
+    expect(page.locator("#activity .what")).to_have_text(words)
+    expect(page.locator("#activity li").first).to_contain_text("Earlier named draft.jpg")
+
+    search(page, "Picture or key", short)
+
+    expect(page.locator("#activity li").first).not_to_contain_text("draft.jpg")
+    expect(page.locator("#activity .what")).to_have_text(words)
 
 
 def test_a_person_is_found_by_the_short_id_and_by_the_whole_label(page, stack):

@@ -132,6 +132,20 @@ def test_a_batch_is_cancelled_and_undone_by_keyboard_at_a_phones_width(page, gat
     expect(page.get_by_role("dialog")).to_contain_text("of all accounts?")
 
 
+def test_activity_undoes_a_cancellation_from_elsewhere_and_shows_that(page, gateway):
+    for owner in "blog", "shop":
+        gateway.add(owner, f"{owner}.jpg")
+        cancelled = gateway.http.post("/api/v1/cancellations", json={"owner": owner}, headers=gateway.as_user("admin"))
+        cancelled.raise_for_status()
+    page.goto(f"{gateway.url}/?view=activity")
+
+    button(page, "Queue again: cancelled jobs of shop").first.click()
+    button(page, "Queue 1 job").click()
+
+    expect(page.locator("#activity .what").first).to_have_text("Queued cancelled jobs again")
+    assert gateway.names("waiting") == {"shop.jpg"}
+
+
 def test_a_delayed_job_gives_its_reason_leads_to_its_picture_and_is_retried(page, gateway):
     owners = {"a.jpg": "shop", "b.jpg": "shop", "c.jpg": "shop", "other.jpg": "blog"}
     gateway.claim(*(gateway.add(owner, name) for name, owner in owners.items()), delayed_by=REASON)

@@ -84,6 +84,7 @@ async def test_filters_take_any_spelling_and_pages_skip_nothing(world, images):
         "request_id",
         "actor_name",
         "account_name",
+        "by_earlier_name",
     ]
 
 
@@ -157,3 +158,14 @@ async def test_a_hash_is_no_account(images):
     await images.add_entries([an_entry(action="account.erase", account=name, actor=f"user:{name}", actor_account=None)])
 
     assert not await images.has_data(name)
+
+
+async def test_the_end_of_an_id_finds_its_entries_and_those_of_a_key_of_that_name(world, images):
+    image_id = str(uuid7())
+    short = image_id[-8:]
+    entries = [an_entry(at=START, target=target) for target in (image_id, str(uuid7()), short, None)]
+    entries.append(an_entry(at=START, target=image_id, account="bob"))
+    await images.add_entries(entries)
+
+    assert [each["target"] for each in await listed(world, target=short)] == [image_id, short, image_id]
+    assert [each["id"] for each in await listed(world, target=short.upper(), account="bob")] == [str(entries[4].id)]

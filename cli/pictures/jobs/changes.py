@@ -71,7 +71,7 @@ def retry(
     selection = JobSelection(
         state=state.value, owner=owner, code=code, failed_since=failed_since, failed_until=failed_until
     )
-    job_count = _apply_to_all_pages(quiet_settings(data), retry_page, selection)
+    job_count = _apply_to_all_pages(quiet_settings(data), partial(retry_page, actor=COMMAND), selection)
     typer.echo(f"{counted(job_count, f'{state.value} job')} queued again.")
 
 

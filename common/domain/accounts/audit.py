@@ -36,6 +36,7 @@ class Action(StrEnum):
     WEBHOOK_CHANGE = "webhook.change"
     WEBHOOK_DELETE = "webhook.delete"
     JOBS_CANCEL = "jobs.cancel"
+    JOBS_RESTORE = "jobs.restore"
     QUOTA_SET = "quota.set"
     ACCOUNT_ERASE = "account.erase"
 
@@ -63,6 +64,10 @@ class AuditEntry:
     filename_hash: str | None = None
     key_hash: str | None = None
     old_key_hash: str | None = None
+
+    def has_name(self, picture: str) -> bool:
+        """Whether the image had this file name or key after the change."""
+        return self.filename_hash == hash_filename(picture) or self.key_hash == hash_key(picture)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,8 @@ class AuditFilter:
 
     `since` is inclusive, and `until` exclusive.
 
+    `short_id`: the last eight characters of an id. An entry whose target ends so counts as having one of `targets`.
+
     `picture`: a whole image key, or a whole file name in any letter case. It matches the entries with that name, and
     all entries of the images that were moved or renamed from it.
     """
@@ -21,6 +23,7 @@ class AuditFilter:
     accounts: frozenset[str] = frozenset()
     actors: frozenset[str] = frozenset()
     targets: frozenset[str] = frozenset()
+    short_id: str | None = None
     picture: str | None = None
     since: datetime | None = None
     until: datetime | None = None

@@ -37,7 +37,6 @@ EXEMPT = {
     "PUT /api/v1/images/{id}/renditions/{name}",
     "DELETE /api/v1/images/{id}/renditions/{name}",
     "POST /api/v1/images/{id}/retry",
-    "POST /api/v1/retries",
     # It drops only what a source fetches or makes again.
     "POST /api/v1/purges",
     # These only hand out addresses.
@@ -273,6 +272,7 @@ async def walk_accounts(site):
     assert await site.send("POST", "/api/v1/cancellations", key, json={"owner": "alice", "dry_run": True}) == []
     for method, path, body, action, account in (
         ("POST", "cancellations", {"owner": "alice"}, "jobs.cancel", "alice"),
+        ("POST", "retries", {"code": "cancelled"}, "jobs.restore", "alice"),
         ("PATCH", "accounts/bob", {"max_stored_bytes": 5}, "quota.set", "bob"),
         ("DELETE", "accounts/bob", None, "account.erase", pseudonym("bob")),
     ):
@@ -359,6 +359,7 @@ async def test_commands_and_deletions_are_recorded_on_a_full_disk(site, tmp_path
     assert await command("keys", "revoke", "shop") == by("command", "shop", "key.revoke")
     assert await command("jobs", "cancel", "--owner=alice", "--dry-run") == []
     assert await command("jobs", "cancel", "--owner=alice", "--yes") == by("command", None, "jobs.cancel")
+    assert await command("jobs", "retry", "--code=cancelled") == by("command", None, "jobs.restore")
     assert await site.send("DELETE", f"{IMAGES}/{image}") == by("user:carol", image, "image.delete")
 
 

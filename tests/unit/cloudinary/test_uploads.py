@@ -205,7 +205,9 @@ async def test_no_undo_brings_back_an_overwrite_that_is_cancelled_while_its_requ
         await eventually(cancel, "the overwrite's job")
 
         assert refusal(await overwriting)[0] == 400
-        assert await retry_page(shop.world.ports, JobSelection(state="failed", code=FailureCode.CANCELLED), None) == (
+        assert await retry_page(
+            shop.world.ports, JobSelection(state="failed", code=FailureCode.CANCELLED), None, actor=COMMAND
+        ) == (
             0,
             None,
         )

@@ -6,7 +6,7 @@ from datetime import datetime
 from itertools import product
 from typing import Any
 
-from sqlalchemy import ColumnElement, Select, delete, func, insert, literal, select, tuple_
+from sqlalchemy import ColumnElement, Select, Text, delete, func, insert, literal, literal_column, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
@@ -17,6 +17,11 @@ from common.domain.accounts.audit_filter import AuditFilter, AuditPosition
 from common.ports.store_slots import SlottedStore, changes, searches
 
 _A = AUDIT_ENTRIES.c
+# What a filter can name. The short id is written exactly as in the index `audit_by_short_id`.
+_FILTERED: dict[str, ColumnElement[Any]] = {
+    **dict(_A.items()),
+    "short_id": func.substr(_A.target, literal_column("29"), type_=Text),
+}
 
 
 class AuditLog(SlottedStore):
@@ -47,10 +52,10 @@ class AuditLog(SlottedStore):
     @searches
     async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
         """Returns the entries before that position, newest first."""
-        named = {"target": only.targets, "account": only.accounts, "actor": only.actors}
-        filters = {name: values for name, values in named.items() if values}
+        queries = _select(only, {"target": only.targets})
+        if only.short_id:
+            queries += _select(only, {"short_id": frozenset({only.short_id})})
         found: set[AuditEntry] = set()
-        queries = _select_matches(filters) if only.picture is None else _select_by_picture(only.picture, filters)
         for query in queries:
             rows = await self._db.scan(query.where(*_in_period(only, before)).limit(limit))
             found.update(AuditEntry(**row) for row in rows.mappings())
@@ -69,6 +74,13 @@ async def write_entries(connection: AsyncConnection, entries: Sequence[AuditEntr
         await connection.execute(insert(AUDIT_ENTRIES), [asdict(entry) for entry in entries])
 
 
+def _select(only: AuditFilter, of_target: dict[str, frozenset[str]]) -> list[Select[Any]]:
+    """Returns queries that together find all matches, for one way of naming the target."""
+    named = of_target | {"account": only.accounts, "actor": only.actors}
+    filters = {name: values for name, values in named.items() if values}
+    return _select_matches(filters) if only.picture is None else _select_by_picture(only.picture, filters)
+
+
 def _select_by_picture(picture: str, filters: dict[str, frozenset[str]]) -> list[Select[Any]]:
     """Returns queries that together find all matches."""
     return [
@@ -83,7 +95,7 @@ def _select_by_earlier_name(picture: str, filters: dict[str, frozenset[str]]) ->
     was_moved = (change.old_key_hash == hash_key(picture)) & (change.action == Action.IMAGE_MOVE)
     was_renamed = (change.old_key_hash == hash_filename(picture)) & (change.action == Action.IMAGE_RENAME)
     images = select(change.target).where(was_moved | was_renamed)
-    others = [_A[name].concat("").in_(values) for name, values in filters.items()]
+    others = [_FILTERED[name].concat("").in_(values) for name, values in filters.items()]
     # The coalescing hides the time's index, which the planner might read whole to save sorting a few rows.
     newest_first = func.coalesce(_A.at, _A.at).desc(), _A.id.desc()
     return select(AUDIT_ENTRIES).where(_A.target.in_(images), *others).order_by(*newest_first)
@@ -97,10 +109,10 @@ def _select_matches(filters: dict[str, frozenset[str]]) -> list[Select[Any]]:
     # A target or a picture has few entries, so its index is the best. The concatenation hides the others from the
     # planner.
     indexed = [name for name in filters if name not in ("account", "actor")][:1] or list(filters)
-    others = [_A[name].concat("").in_(values) for name, values in filters.items() if name not in indexed]
-    query = select(AUDIT_ENTRIES).where(*others).order_by(*(_A[name].desc() for name in (*indexed, "at", "id")))
+    others = [_FILTERED[name].concat("").in_(values) for name, values in filters.items() if name not in indexed]
+    query = select(AUDIT_ENTRIES).where(*others).order_by(*(_FILTERED[name].desc() for name in (*indexed, "at", "id")))
     choices = [
-        [_A[name] == (LeadingKey(value) if name == indexed[0] else value) for value in filters[name]]
+        [_FILTERED[name] == (LeadingKey(value) if name == indexed[0] else value) for value in filters[name]]
         for name in indexed
     ]
     return [query.where(*conditions) for conditions in product(*choices)]
