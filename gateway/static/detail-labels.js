@@ -1,6 +1,6 @@
 // The opened picture's name, folder, alt text and tags. There is no button: a field is saved when one leaves it.
 
-import { discard, draftOf, edit, image, onShow, problemOf, removeTag, save, storedImage } from "./detail-state.js"
+import { discard, draftOf, edit, image, LABELS, onShow, problemOf, removeTag, save, storedImage } from "./detail-state.js"
 import { button, find, make, sayError } from "./dom.js"
 import { folderOf, nameOf } from "./folders.js"
 import { askToMove } from "./move.js"
@@ -27,8 +27,9 @@ onShow(({ id, tags }, isNew) => {
   // Setting the same text again would move the cursor.
   for (const [name, input] of Object.entries(fields)) if (input.value !== values[name]) input.value = values[name]
   for (const input of Object.values(fields)) input.readOnly = user().isReader
-  wasEdited = Boolean(draft) || (wasEdited && !isNew)
-  find("saved").textContent = wasEdited && !draft ? "✓ Saved" : ""
+  const isUnsaved = LABELS.some((name) => draft && name in draft)
+  wasEdited = isUnsaved || (wasEdited && !isNew)
+  find("saved").textContent = wasEdited && !isUnsaved ? "✓ Saved" : ""
   showProblem(id, problem ?? "")
   showTags(tags)
   showFolder(stored)
@@ -53,8 +54,9 @@ function showProblem(id, problem) {
   const box = find("unsaved")
   if (box.dataset.shown === id + problem) return
   box.dataset.shown = id + problem
-  const parts = [make("p", {}, `Not saved: ${problem}`), button("Save again", () => save(id)), button("Discard", () => discard(id))]
+  const parts = [make("p", {}, `Not saved: ${problem}`), button("Save again", () => save(id)), button("Discard", () => discard(id, LABELS))]
   box.replaceChildren(...(problem ? parts : []))
+  if (problem) box.scrollIntoView({ block: "nearest" })
 }
 
 // The buttons stay if they can, because one of them may have the focus.

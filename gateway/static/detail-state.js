@@ -4,17 +4,22 @@
 import { mayChange } from "./accounts.js"
 import { patient, service } from "./api.js"
 import { say } from "./dom.js"
+import { recount } from "./filter.js"
 import { retag, update } from "./list.js"
 import { altOf } from "./snippets.js"
+import { typedWindow } from "./window-draft.js"
 import { typedTags } from "./words.js"
 
 const NO_SLASH = "A name can't contain / or \\."
 const ASKED_ONCE = "You are asked only once while it is open."
+export const LABELS = ["filename", "alt", "focus", "tag"]
+const FIELDS = [...LABELS, "window"]
 
-// By id: `{filename, alt, focus, tag}`, of which any may be missing.
+// By id: `{filename, alt, focus, tag, window}`, of which any may be missing.
 const drafts = new Map()
 // By id, the picture that a draft belongs to.
 const drafted = new Map()
+// By id, and then by field, why it isn't saved.
 const problems = new Map()
 // By id, a promise of whether the picture may be changed. A yes lasts until the picture is opened anew.
 const consents = new Map()
@@ -32,8 +37,8 @@ export const onShow = (listener) => listeners.push(listener)
 
 export const draftOf = (id) => drafts.get(id)
 
-// Why its draft couldn't be saved.
-export const problemOf = (id) => problems.get(id)
+// Why these fields of its draft couldn't be saved.
+export const problemOf = (id, names = LABELS) => names.map((name) => problems.get(id)?.[name]).find(Boolean)
 
 export function show(found) {
   const isNew = found?.id !== stored?.id
@@ -90,10 +95,12 @@ export function edit(fields) {
   show(stored)
 }
 
-export function discard(id) {
-  drafts.delete(id)
-  drafted.delete(id)
-  problems.delete(id)
+export function discard(id, names = FIELDS) {
+  for (const name of names) {
+    delete drafts.get(id)?.[name]
+    delete problems.get(id)?.[name]
+  }
+  if (!Object.keys(drafts.get(id) ?? {}).length) for (const byId of [drafts, drafted, problems]) byId.delete(id)
   if (stored?.id === id) show(stored)
 }
 
@@ -118,16 +125,19 @@ export const removeTag = (of, tag) =>
 
 // Saves these fields of the picture's draft, by default all. It never throws: `problemOf` says what went wrong.
 // If an admin decides not to change another account's picture, its whole draft is discarded.
-export const save = (id, names = ["filename", "alt", "focus", "tag"]) =>
+export const save = (id, names = FIELDS) =>
   inTurn(async () => {
     if (!drafts.has(id)) return
     const wanted = names.filter((each) => each in drafts.get(id))
     if (wanted.length && !(await mayEdit(drafted.get(id)))) return discard(id)
     let problem
     // One at a time, because a name that is refused must not hold up the alt text.
-    for (const name of wanted) await saveField(id, name).catch((error) => (problem = error))
+    for (const name of wanted) {
+      const error = await saveField(id, name).then(() => null, (thrown) => thrown)
+      problems.set(id, { ...problems.get(id), [name]: error?.message })
+      problem = error ?? problem
+    }
     if (problem?.status === 404 || !Object.keys(drafts.get(id) ?? {}).length) return discard(id)
-    if (problem) problems.set(id, problem.message)
     if (stored?.id === id) show(stored)
     else if (problem) say(`A change isn't saved: ${problem.message} It is still there when you open that picture again.`)
   })
@@ -135,13 +145,15 @@ export const save = (id, names = ["filename", "alt", "focus", "tag"]) =>
 async function saveField(id, name) {
   const value = drafts.get(id)?.[name]
   if (value === undefined) return
-  const text = name === "focus" ? null : value.trim()
+  const text = typeof value === "string" ? value.trim() : null
   if (name === "filename" && /[/\\]/.test(text)) throw new Error(NO_SLASH)
-  const patch = { filename: text && { filename: text }, alt: { metadata: { alt: text || null } }, focus: { focus: value } }[name]
+  const window = name === "window" && (await typedWindow(stored?.id === id ? stored : drafted.get(id), value))
+  const patch = { filename: text && { filename: text }, alt: { metadata: { alt: text || null } }, focus: { focus: value }, window }[name]
   if (patch) {
     const found = await patient.update(id, patch)
     changed(found)
     update(found)
+    if (window) recount()
   } else if (name === "tag" && text) {
     changed(await retag({ id }, typedTags(text), true))
   }

@@ -24,6 +24,7 @@ import { DEMO_USERS, become, logOut, login, returned, settings, takeOverTab, tok
 import { showSizes } from "./sizes.js"
 import { isSending } from "./uploads.js"
 import { showView, watchWelcome } from "./welcome.js"
+import { watchUploadWindow } from "./window-uploads.js"
 import { watchWorkers } from "./workers.js"
 
 const CONNECTION = {
@@ -135,6 +136,7 @@ async function start() {
   showView(true)
   if (!viewer.isReader) takeFiles()
   if (!viewer.isReader) watchDragging()
+  watchUploadWindow()
   watchFolderMenu()
   watchFrame()
   offerExample()

@@ -14,6 +14,7 @@ import { Search, isAhead, matches } from "./search.js"
 import { chosen, focusTiles, list } from "./tiles.js"
 import { moveToTrash, restore } from "./trash.js"
 import { linkWarning } from "./window.js"
+import { setWindows } from "./window-selection.js"
 import { plural, typedTags } from "./words.js"
 
 const TAGS_OFFERED = 12
@@ -43,6 +44,7 @@ export function watchSelection() {
   find("restore-selected").onclick = onSelected(restore)
   find("activity-selected").onclick = onSelected(([{ id }]) => location.assign(activityAddress({ target: id })))
   find("move-selected").onclick = onSelected(askToMove)
+  find("window-selected").onclick = onSelected(setWindows)
   find("purge-selected").onclick = deleteSelected
   list.addEventListener("click", onClick)
   list.addEventListener("exchanged", () => select(selected().filter(({ id }) => !rowOf(id)), false))

@@ -8,7 +8,9 @@ import { user } from "./session.js"
 import { chosenSizes } from "./sizes.js"
 import { checkSize, hasStalled, untilAnswered, uploadAnyLength } from "./uploads.js"
 import { followRenames } from "./whereabouts.js"
-import { isFinal, WOULD_UNCOVER } from "./words.js"
+import { needsToken, windowInWords } from "./window.js"
+import { chosenWindow } from "./window-uploads.js"
+import { isFinal } from "./words.js"
 
 // One check at a time keeps the order, and lets each see the names and bytes that earlier files have taken.
 const checking = limited(1)
@@ -40,6 +42,7 @@ export class UploadTask {
   #arrival = null
   #chosenFolder
   #follow = followRenames()
+  #window = chosenWindow()
 
   // `ifTaken`: what to do without asking if another picture has the name. `batch`: see batch.js.
   constructor({ file, name, folder, ifTaken }, row, batch) {
@@ -75,7 +78,7 @@ export class UploadTask {
       if (answer === "skip") throw new Skipped("Another picture has this name.")
       if (answer === "keep") await this.#checkInTurn(options, true)
       const { filename, key } = this
-      const terms = { filename, key, ...(answer === "replace" && { replace: true, uncover: this.#mayUncover }) }
+      const terms = { filename, key, ...this.#window, ...(answer === "replace" && { replace: true, uncover: this.#mayUncover }) }
       const send = () => receive(this.row, filename, uploadAnyLength(this.file, this.sizes, (part) => this.#tell(part), signal, terms))
       this.take(await sending(send))
       rereadFolders()
@@ -118,10 +121,10 @@ export class UploadTask {
     const others = [...underWay]
     const place = () => placeFor(this.folder, this.name, others, options)
     let [{ holder, key }, twin] = await Promise.all([place(), twinOf(this.sha256, options)])
-    if (holder && this.#isSame(holder)) throw holder.error ? new Error(holder.error.detail) : new Skipped("It is here already.")
+    if (holder && this.#isSame(holder)) throw holder.error ? new Error(holder.error.detail) : new Skipped(`It is here already.${this.#whatStays(holder)}`)
     // Of two files with one name, neither replaces the other.
     const mustAsk = holder && !isRenamed && !others.includes(holder)
-    if (twin && !mustAsk && !this.#isTwinWanted) throw Object.assign(new Skipped(`You have it already, as ${folderOf(twin.key ?? "")}${twin.filename}.`), { twin })
+    if (twin && !mustAsk && !this.#isTwinWanted) throw Object.assign(new Skipped(`You have it already, as ${folderOf(twin.key ?? "")}${twin.filename}.${this.#whatStays(twin)}`), { twin })
     for (let number = 2, { name } = this; holder && !mustAsk; number++) {
       this.name = numbered(name, number)
       ;({ holder, key } = await place())
@@ -130,6 +133,12 @@ export class UploadTask {
     this.#arrival = Promise.withResolvers()
     underWay.add(this)
     return holder
+  }
+
+  // Whoever has chosen a window must not think that it holds for a picture that was there before.
+  #whatStays(picture) {
+    const stays = windowInWords(picture)
+    return needsToken(this.#window) && stays !== windowInWords(this.#window) ? ` It keeps its own setting: public ${stays}.` : ""
   }
 
   #answer(holder, signal) {
@@ -157,7 +166,7 @@ export class UploadTask {
       this.run()
     }
     const mayRetry = state === "failed" && (hasStalled(error) || !HOPELESS.includes(error.status))
-    if (error.slug === "would-uncover") this.#become(state, WOULD_UNCOVER, ["Replace anyway", replaceAnyway])
+    if (error.slug === "would-uncover") this.#become(state, error.message, ["Replace anyway", replaceAnyway])
     else this.#become(state, error.message, error.twin ? ["Add anyway", addAnyway] : mayRetry && ["Try again", () => this.run()])
     this.row.unsent(state, this.reason, [this.remedy || ["Remove", () => dropUpload(this.row)]])
     filterUpload(this.row)

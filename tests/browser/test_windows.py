@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
-from tests.browser.actions import file, row, visit
+from tests.browser.actions import file, row, send, visit
 from tests.browser.detail_view import SMALL, copied, listed, opened, read, stored
 
 LATER = "2090-07-01T16:00:00Z"
@@ -48,9 +48,11 @@ def test_the_owner_sets_and_clears_the_times_in_the_browsers_zone(page, stack):
 
     detail.get_by_label("Public from").fill("")
     detail.get_by_role("button", name="Save the times").click()
+    page.locator("#question").get_by_role("button", name="Make it public").click()
     expect(detail.locator("#window-times")).to_contain_text("until Jan 1, 2091")
     expect(detail.locator("#detail-state")).to_be_empty()
     detail.get_by_role("button", name="Make it always public").click()
+    page.locator("#question").get_by_role("button", name="Make it public").click()
     expect(detail.locator("#window-times")).to_have_text("always")
     assert read(stack, image)["public_until"] is None
 
@@ -196,6 +198,92 @@ def test_the_owner_makes_a_picture_private_and_still_sees_it(page, stack):
     assert_accessible(page)
 
     detail.get_by_role("button", name="End its privacy").click()
+    page.locator("#question").get_by_role("button", name="Make it public").click()
 
     expect(detail.locator("#copy-as")).to_be_visible()
     assert not read(stack, image)["private"]
+
+
+def test_closing_the_picture_saves_a_typed_embargo(page, stack):
+    image = stored(stack, "typed.jpg")
+    detail = opened(page, stack, image)
+    detail.get_by_text("Public always").click()
+    detail.get_by_label("Public from").fill("2090-07-01T13:30")
+
+    page.locator("#detail-close").click()
+
+    expect(row(page, "typed.jpg")).to_contain_text("Not public until")
+    assert read(stack, image)["public_from"].startswith("2090")
+
+
+def test_no_slip_ends_an_embargo(page, stack):
+    image = stored(stack, "guarded.jpg", public_from=LATER)
+    detail = opened(page, stack, image)
+
+    detail.get_by_role("button", name="Make it always public").click()
+    expect(page.locator("#question")).to_contain_text("So far it is public only from Jul")
+    page.locator("#question").get_by_role("button", name="Cancel").click()
+    detail.get_by_label("Public from").press("Backspace")
+    page.locator("#detail-close").click()
+    expect(page.locator("#said")).to_contain_text("A time is incomplete.")
+
+    row(page, "guarded.jpg").locator(".name").click()
+    expect(detail.locator("#window-problem")).to_be_in_viewport()
+    detail.get_by_role("button", name="Discard the times").click()
+    expect(detail.locator("#window-times")).to_contain_text("from Jul")
+    assert read(stack, image)["public_from"] == image["public_from"]
+
+
+def test_the_upload_itself_has_the_window_that_was_chosen_before(page, stack):
+    visit(page, stack.url)
+    dialog = page.locator("#window-dialog")
+
+    def uploaded(name):
+        with page.expect_response(lambda each: each.request.method == "POST" and each.url.endswith("/images")) as sent:
+            send(page, file(name))
+        return sent.value.json()
+
+    page.get_by_role("button", name="When new pictures are public").click()
+    dialog.get_by_label("Only for a time").check()
+    dialog.get_by_label("Start").fill("2090-07-01T13:30")
+    assert_accessible(page)
+    dialog.get_by_role("button", name="Save").click()
+    expect(page.locator("#upload-window")).to_be_visible()
+    visit(page, stack.url)
+    expect(page.locator("#upload-window")).to_contain_text("New pictures are public from Jul 1, 2090")
+    assert uploaded("launch.jpg")["public_from"].startswith("2090")
+
+    page.locator("#change-upload-window").click()
+    dialog.get_by_label("Never: private").check()
+    dialog.get_by_role("button", name="Save").click()
+    expect(page.locator("#upload-window")).to_contain_text("New pictures are private.")
+    assert uploaded("payslip.jpg")["private"]
+
+
+def test_a_selection_gets_a_window_and_is_published_only_after_a_question(page, stack):
+    images = [stored(stack, name, content=SMALL + name.encode()) for name in ("one.jpg", "two.jpg")]
+    visit(page, stack.url)
+    dialog = page.locator("#window-dialog")
+    page.get_by_role("button", name="Select all").click()
+    expect(page.locator("#selected")).to_have_text("2 selected")
+    for width in (320, 360, 390, 768, 1024):
+        page.set_viewport_size({"width": width, "height": 800})
+        expect(page.locator("html")).to_have_js_property("clientWidth", width)
+        expect(page.locator("#delete-selected")).to_be_in_viewport(ratio=1)
+        assert page.locator("#selected").evaluate("(count) => count.scrollWidth <= count.clientWidth"), width
+
+    page.locator("#window-selected").click()
+    dialog.get_by_label("Only for a time").check()
+    dialog.get_by_label("Start").fill("2090-07-01T13:30")
+    dialog.get_by_role("button", name="Save").click()
+
+    expect(page.locator("#said")).to_contain_text("2 pictures made public from Jul 1, 2090")
+    assert [read(stack, image)["public_from"][:4] for image in images] == ["2090", "2090"]
+
+    page.locator("#window-selected").click()
+    dialog.get_by_label("Always").check()
+    dialog.get_by_role("button", name="Save").click()
+    expect(page.locator("#question")).to_contain_text("That makes 2 pictures public now")
+    page.locator("#question").get_by_role("button", name="Change").click()
+    expect(page.locator("#said")).to_have_text("2 pictures made public always.")
+    assert [read(stack, image)["public_from"] for image in images] == [None, None]
