@@ -63,6 +63,9 @@ class StepResource(BaseModel):
 
 class ProcessingResource(BaseModel):
     processing: str = Field(description="the canonical text of what was asked about, or else of the default")
+    asked_processing: str | None = Field(
+        description="with `url`: `processing`, with `fill:focus` or `fill:middle` if that is what its crop does"
+    )
     default_processing: str = Field(
         description="the steps of an upload that names no processing and no rendition, or `none`"
     )
@@ -92,6 +95,7 @@ class _RequestResult:
     """The fields of a `ProcessingResource` that depend on the request."""
 
     processing: str
+    asked_processing: str | None = None
     image_id: UUID | None = None
     source_url: str | None = None
     ignored: tuple[str, ...] = ()
@@ -131,6 +135,7 @@ async def check_processing(
 
     content = ProcessingResource(
         processing=result.processing,
+        asked_processing=result.asked_processing,
         default_processing=_default_processing(settings),
         presets=settings.presets,
         presets_only=settings.presets_only,
@@ -162,6 +167,7 @@ async def _read_url(
 
     return _RequestResult(
         translation.processing,
+        asked_processing=translation.asked_processing,
         image_id=translation.image_id,
         ignored=translation.ignored,
         needs_signature=translation.needs_signature,

@@ -27,6 +27,7 @@ from gateway.dialects.url_parser import IMGPROXY, PREFIXES, ParsedRequest, UrlPa
 from gateway.images.add_rendition import RenditionPolicy, check_with_marks
 from gateway.images.get_image import get_image
 from gateway.links.check_link import verify_link
+from gateway.playground.asked_crops import OTHER_FOCUSES, crops_at_point, with_asked_crops
 from gateway.playground.source_urls import TargetPicture, find_url, locations_of
 from gateway.sources.choose_processing import choose_processing
 from gateway.sources.show_picture import SourcePictures
@@ -40,6 +41,7 @@ class Translation(NamedTuple):
 
     Attributes:
         processing: The steps that make the picture, as a link would write them.
+        asked_processing: These steps with the crop that the URL asks for (see asked_crops.py).
         ignored: The parameters that the header `Ignored-Parameters` would name.
         needs_signature: The URL belongs to a source, which would refuse it unsigned in production.
         remarks: Sentences that say why the picture isn't what the URL seems to ask for.
@@ -47,6 +49,7 @@ class Translation(NamedTuple):
 
     image_id: UUID
     processing: str
+    asked_processing: str
     ignored: tuple[str, ...] = ()
     needs_signature: bool = False
     remarks: tuple[str, ...] = ()
@@ -77,6 +80,7 @@ class UrlTranslator:
             raise ImageNotFound(NOT_YOURS)
         upload, marks = await self._pictures.originals(client, request)
         processing = await self._processing_of(request, upload, marks)
+        asked = await self._as_asked(processing, request, upload, marks)
 
         # An SVG that is sent as a file has the same format for every browser.
         picks_format = bool(request.options.auto_formats) and processing != CLEANED
@@ -90,6 +94,7 @@ class UrlTranslator:
         return Translation(
             image_id=upload.id,
             processing=_link_text(processing, picks_format=picks_format),
+            asked_processing=_link_text(asked, picks_format=picks_format),
             ignored=tuple(ignored_names(request.options)),
             needs_signature=needs_signature(parser, path, query),
             remarks=tuple(remarks),
@@ -126,7 +131,19 @@ class UrlTranslator:
         verified = verify_link(parser.link_keys, unquote(path))
         with self._limits.paid_by(caller.payer):
             await get_image(self._ports, caller, verified.image_id)  # raises ImageNotFound for another's image
-        return Translation(verified.image_id, link.link_steps_text(verified.steps, picks_format=verified.picks_format))
+        text = link.link_steps_text(verified.steps, picks_format=verified.picks_format)
+        return Translation(verified.image_id, text, asked_processing=text)
+
+    async def _as_asked(
+        self, processing: Processing, request: ParsedRequest, upload: Viewed, marks: tuple[Viewed, ...]
+    ) -> Processing:
+        if not any(map(crops_at_point, processing.steps)):
+            return processing
+        by_focus = {
+            focus: await self._processing_of(request, replace(upload, focus=focus), marks) for focus in OTHER_FOCUSES
+        }
+        page = await self._facts.at_page(upload, request.options.page, Visitor(request.source, is_signed=True))
+        return with_asked_crops(processing, Original.of(page), by_focus)
 
     async def _processing_of(self, request: ParsedRequest, upload: Viewed, marks: tuple[Viewed, ...]) -> Processing:
         """Returns the processing that a source's URL applies to its image."""
@@ -153,10 +170,14 @@ def read_query(parser: UrlParser, upload: Upload, query: str) -> Translation:
     if options.as_stored:
         raise InvalidParameter("orient", "depends on the file, so it needs the picture's whole URL; or use rot")
 
-    processing = options.processing(Original.of_file(upload))
+    original = Original.of_file(upload)
+    processing = options.processing(original)
+    by_focus = {focus: options.processing(replace(original, focus=focus)) for focus in OTHER_FOCUSES}
+    asked = with_asked_crops(processing, original, by_focus)
     return Translation(
         image_id=upload.id,
         processing=_link_text(processing, picks_format=bool(options.auto_formats)),
+        asked_processing=_link_text(asked, picks_format=bool(options.auto_formats)),
         ignored=tuple(ignored_names(options)),
         remarks=tuple(ignored_reasons(options, _fit_parameter(query))),
     )

@@ -127,7 +127,7 @@ const RESIZE = {
     whole("height", "Height", { minimum: 1, hint: "auto" }),
     choice("shape", "Shape", [], { choices: [["", "As it is"], ...(choice("", "", Object.keys(RATIOS)).choices ?? []), ["own", "Other"]] }),
     choice("fit", "Fit", [], { choices: [["", "Inside"], ["fill", "Crop"], ["stretch", "Stretch"]], when: isBox }),
-    choice("keep", "Focus on", [], { choices: [["focus", "The picture's focus"], ["", "Center"], ["auto", "Automatic"], ["face", "Face"], ["faces", "All faces"], ...(choice("", "", PLACES.slice(1)).choices ?? [])], when: isCrop }),
+    choice("keep", "Focus on", [], { choices: [["focus", "The picture's focus"], ["middle", "Center"], ["auto", "Automatic"], ["face", "Face"], ["faces", "All faces"], ...(choice("", "", PLACES.slice(1)).choices ?? [])], hint: "not chosen", when: isCrop }),
     { name: "zoom", label: "Zoom out", kind: "number", minimum: 1, hint: "2", when: (values) => isCrop(values) && values.keep === "face" },
     { name: "keep", label: "Click what must stay", kind: "point", when: isCrop },
     { name: "down", label: "Never enlarge", kind: "switch" },

@@ -2,7 +2,7 @@
 
 import { askedAs, service } from "./api.js"
 
-/** @typedef {{ image_id: string, processing: string, remarks: string[], needs_signature: boolean }} Translation */
+/** @typedef {{ image_id: string, processing: string, asked_processing: string, remarks: string[], needs_signature: boolean }} Translation */
 
 // People leave out the scheme, and type spaces into a title. A browser's address bar accepts both.
 const WITHOUT_SCHEME = /^[\w.-]+(:\d+)?\/[is]\//
@@ -19,6 +19,6 @@ export const isSteps = (typed) => !URL_ALONE.test(typed) && !QUERY.test(typed)
 export async function translated(typed, image, signal) {
   const query = QUERY.test(typed) ? { url: typed.replace(/^\??/, "?"), image } : { url: WITHOUT_SCHEME.test(typed) ? `http://${typed}` : typed }
   const response = /** @type {Translation} */ (await service.read("api/v1/processing", { query, signal }))
-  const { image_id: id, processing, remarks, needs_signature: needsSignature } = response
-  return { id, processing: (await askedAs(processing)) ?? processing, remarks, needsSignature }
+  const { image_id: id, processing, asked_processing: asked, remarks, needs_signature: needsSignature } = response
+  return { id, processing: (await askedAs(asked)) ?? (await askedAs(processing)) ?? asked, remarks, needsSignature }
 }

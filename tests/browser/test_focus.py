@@ -7,7 +7,7 @@ import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
-from tests.browser.detail_view import SMALL, halves, listed, opened, read, stored
+from tests.browser.detail_view import SMALL, copied, halves, listed, opened, read, stored
 from tests.support.files import pictures
 from tests.support.polling import wait_until
 
@@ -49,7 +49,7 @@ def test_the_playgrounds_shapes_keep_the_focus(page, stack):
     expect(steps).to_have_value("resize:800x800:fill:focus:down|format:webp")
     panel.get_by_label("Focus on").select_option("Center")
     panel.get_by_label("Shape").select_option("4:3")
-    expect(steps).to_have_value("resize:800x600:fill:down|format:webp")
+    expect(steps).to_have_value("resize:800x600:fill:middle:down|format:webp")
     panel.get_by_role("button", name="hero").click()
     expect(steps).to_have_value(re.compile(r"^resize:1600x700:fill:focus\|"))
 
@@ -162,6 +162,38 @@ def test_the_pages_fixed_crops_follow_from_the_next_click_on(page, stack):
     wait_until(lambda: all(colours(page, stack, image, name) == ["red", "blue"] for name in fixed), "the middle")
     after = read(stack, image)["renditions"]
     assert [after[name]["processing"] for name in kept] == [before[name]["processing"] for name in kept]
+
+
+def test_a_size_kept_at_the_center_is_neither_copied_nor_remade_at_the_focus(page, stack):
+    image = stored(stack, "centred.png", "none", halves("red", "blue"))
+    panel = playground(page, stack, image)
+    panel.get_by_label("Steps").fill("resize:80x80:fill|format:png")
+    for name, choice in (("plain", None), ("centred", "Center")):
+        if choice:
+            panel.get_by_label("Focus on").select_option(choice)
+        panel.get_by_label("Keep it as").fill(name)
+        panel.get_by_role("button", name="Keep").click()
+        expect(page.locator("#kept")).to_contain_text(f"Kept as “{name}”")
+    page.get_by_role("link", name="Details").click()
+
+    click_at(page.get_by_label("Set the focus"), 0.9)
+
+    wait_until(lambda: colours(page, stack, image, "plain") == ["blue", "blue"], "the crop without a choice")
+    assert colours(page, stack, image, "centred") == ["red", "blue"]
+    page.get_by_label("What to copy").select_option("size centred")
+    assert copied(page, "Link").endswith("/resize:80x80:fill:middle/format:png")
+
+
+def test_a_pasted_crop_keeps_following_the_focus(page, shop):
+    image = stored(shop, "kite.png", "none", halves("red", "blue"), key="shop/kite.png")
+    shop.http.patch(image["links"]["self"], headers=shop.as_user(), json={"focus": [0.1, 0.5]})
+    url = f"{shop.url}/s/shop/kite.png?w=50&h=50&fit=crop"
+    panel = playground(page, shop, image)
+
+    panel.get_by_label("Steps").fill(url)
+
+    expect(panel.get_by_label("Focus on")).to_have_value("focus")
+    assert copied(page, "Copy") == url
 
 
 def test_a_click_leaves_a_programs_first_size_and_its_own_point(page, stack):

@@ -48,6 +48,9 @@ class Resize(Step):
         zoom: Set for `fill:face`. The crop's shorter side is this many times the face's side.
         keeps_faces: True for `fill:faces`.
         follows_focus: True for `fill:focus`, until processings/focus.py has put the image's point in its place.
+        keeps_middle: True for `fill:middle`. It makes the picture of a plain `fill`, but its text says that the middle
+            was chosen, so clients don't put the image's focus there. `fill:center` is written as a plain `fill`,
+            because stored renditions and signed links rely on that.
         down: Whether the picture is never enlarged.
     """
 
@@ -67,6 +70,7 @@ class Resize(Step):
     zoom: Decimal | None = None
     keeps_faces: bool = False
     follows_focus: bool = False
+    keeps_middle: bool = False
     down: bool = False
 
     @classmethod
@@ -96,6 +100,8 @@ class Resize(Step):
                 return cls(width=width, height=height, fit=Fit.FILL, focus=None, keeps_faces=True, down=down)
             case ["fill", "focus"]:
                 return cls(width=width, height=height, fit=Fit.FILL, follows_focus=True, down=down)
+            case ["fill", "middle"]:
+                return cls(width=width, height=height, fit=Fit.FILL, keeps_middle=True, down=down)
             case ["fill", focus]:
                 return cls(width=width, height=height, fit=Fit.FILL, focus=read_focus(focus), down=down)
         raise InvalidProcessing(
@@ -123,6 +129,8 @@ class Resize(Step):
             return ["faces"]
         if self.follows_focus:
             return ["focus"]
+        if self.keeps_middle:
+            return ["middle"]
         if self.focus is None:
             return ["auto"]
         return [] if self.focus == CENTER else [position_text(self.focus)]

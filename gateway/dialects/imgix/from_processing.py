@@ -110,15 +110,15 @@ def _resize_parameters(step: Resize, has_focus: bool) -> Parameters:
     if step.zoom:
         return box | {"fit": "facearea", "facepad": plain(step.zoom)}
     # Without a position, a URL's crop follows the focus.
-    position = {} if step.follows_focus else _crop_parameters(step.focus, has_focus)
+    position = {} if step.follows_focus else _crop_parameters(step.focus, has_focus or step.keeps_middle)
     return box | {"fit": "min" if step.down else "crop"} | position
 
 
-def _crop_parameters(focus: Point | None, has_focus: bool) -> Parameters:
+def _crop_parameters(focus: Point | None, names_center: bool) -> Parameters:
     """Returns the parameters that say which part a crop keeps. Without a `focus`, the worker searches for it."""
     if focus is None:
         return {"crop": "entropy"}
-    if focus == CENTER and not has_focus:
+    if focus == CENTER and not names_center:
         return {}
     for name, point in POSITIONS.items():
         if point == focus:

@@ -637,6 +637,7 @@ def test_a_fill_without_a_position_gets_the_images_focus():
     kept = [
         "resize:4x4",
         "resize:4x4:fill:center",
+        "resize:4x4:fill:middle",
         "resize:4x4:fill|redact:2x2+1+1",
         "resize:4x4:fill:down/flip/ Redact : 2x2+1+1",
         "resize:4x4:fill:auto:down",

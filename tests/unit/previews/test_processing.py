@@ -19,6 +19,7 @@ async def test_it_says_how_the_service_reads_a_processing() -> None:
 
             expected = {
                 "processing": canonical,
+                "asked_processing": None,
                 "presets": PRESETS,
                 "presets_only": False,
                 "image_id": None,
