@@ -7,6 +7,13 @@ import { within } from "./shapes.js"
 
 export const stopDrawing = () => find("drawing")?.remove()
 
+// Esc ends only the drawing, wherever the keyboard's focus is, and leaves the picture open.
+addEventListener("keydown", (event) => {
+  if (event.key !== "Escape" || !find("drawing") || document.querySelector("dialog[open]:not(#detail)")) return
+  event.preventDefault()
+  find("drawing")?.querySelector("button")?.click()
+})
+
 /**
  * Calls `onDrawn` with the area in pixels of the original, unless the user cancels. Throws if the picture can't be loaded.
  * @param {{ id: string, width: number, height: number }} image
@@ -16,7 +23,12 @@ export const stopDrawing = () => find("drawing")?.remove()
 export async function drawArea(image, { page, second }, onDrawn) {
   stopDrawing()
   const hint = make("span", { role: "status" }, "One moment …")
-  const sheet = make("div", { id: "drawing" }, make("p", {}, hint, button("Cancel", stopDrawing)))
+  const opener = /** @type {HTMLElement | null} */ (document.activeElement)
+  const cancel = () => {
+    stopDrawing()
+    opener?.focus()
+  }
+  const sheet = make("div", { id: "drawing" }, make("p", {}, hint, button("Cancel", cancel)))
   find("preview")?.after(sheet)
   // Each page has its own size, which only the unscaled picture tells.
   const query = { processing: `${second ? `${second}|` : ""}${page ?? "resize:2000x2000:down"}|frame:1|format:jpeg` }

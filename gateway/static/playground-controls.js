@@ -127,6 +127,16 @@ const drawingOf = ({ label }, draw) => ({ element: button(label, draw, { classNa
 const KINDS = { choice: menuOf, switch: switchOf, length: lengthOf, point: pointOf, note: noteOf }
 
 /**
+ * Right after a step was drawn or moved, Esc means "done with it". Only a second one closes the picture.
+ * @param {KeyboardEvent} event
+ */
+function leaveCard(event) {
+  if (event.key !== "Escape" || event.target !== event.currentTarget) return
+  event.preventDefault()
+  find("steps")?.focus()
+}
+
+/**
  * Fills the list with the cards of a processing.
  * @param {HTMLElement} list
  * @param {string} processing
@@ -140,7 +150,8 @@ export function showControls(list, processing, context, onChange) {
   function rearrange(changed, focused) {
     showControls(list, changed.join("|"), context, onChange)
     onChange(changed.join("|"))
-    const next = list.children[focused]?.querySelector("button") ?? find("add-step")
+    // The card itself, because Enter on its first button would move or remove the step.
+    const next = /** @type {HTMLElement | undefined} */ (list.children[focused]) ?? find("add-step")
     next?.focus()
   }
 
@@ -195,7 +206,7 @@ export function showControls(list, processing, context, onChange) {
     const tool = (sign, text, action) => button(sign, action, { className: "plain", title: text, ariaLabel: text })
     const tools = [index > 0 && tool("↑", `Run ${labelOf(name)} earlier`, earlier), tool("✕", `Remove ${labelOf(name)}`, () => rearrange(steps.toSpliced(index, 1), index))]
     const heading = make("div", { className: "heading" }, make("h3", { title: known?.description ?? "" }, labelOf(name)), ...tools)
-    return make("div", { role: "group", ariaLabel: labelOf(name) }, heading, ...controls.map(({ element }) => element))
+    return make("div", { role: "group", ariaLabel: labelOf(name), tabIndex: -1, onkeydown: leaveCard }, heading, ...controls.map(({ element }) => element))
   }
 
   list.replaceChildren(...steps.map(card))

@@ -353,6 +353,29 @@ def test_drawn_areas_hide_what_was_dragged_over(page, stack, width):
     assert without_blue.getbbox() == pytest.approx((220, 120, 260, 180), abs=2)
 
 
+def test_enter_keeps_a_drawn_area_and_esc_ends_only_the_drawing(page, stack):
+    panel = playground(page, stack, stored(stack, "sign.jpg", "none"))
+    steps, draw = panel.get_by_label("Steps"), panel.get_by_role("button", name="Draw the area")
+    steps.fill("redact:9x9+0+0")
+    draw.click()
+    drag(page, (0.2, 0.2), (0.6, 0.6))
+    drawn = steps.input_value()
+
+    page.keyboard.press("Enter")
+    expect(steps).to_have_value(drawn)
+    draw.click()
+    expect(page.get_by_alt_text("The original")).to_be_visible()
+    page.keyboard.press("Escape")
+
+    expect(page.get_by_alt_text("The original")).to_have_count(0)
+    expect(draw).to_be_focused()
+    expect(steps).to_have_value(drawn)
+    draw.click()
+    drag(page, (0.1, 0.1), (0.3, 0.3))
+    page.keyboard.press("Escape")
+    expect(steps).to_be_focused()
+
+
 def test_hide_has_fields_and_warns_about_missed_faces(page, stack):
     panel = playground(page, stack, stored(stack, "street.jpg", "none"))
     steps = panel.get_by_label("Steps")
