@@ -46,6 +46,7 @@ from gateway.playground.routes import processing_router
 from gateway.previews.routes import previews_router
 from gateway.problems import DOCUMENTED, install_problems
 from gateway.responses.reading import add_read
+from gateway.sources.routes.paths import paths_router
 from gateway.sources.routes.pictures import show_by_path, sources_router, thumbor_healthcheck
 from gateway.sources.routes.purges import purges_router
 from gateway.state import Gateway, gateway_of
@@ -87,6 +88,7 @@ ROUTERS = (
     audit_router,
     sources_router,
     purges_router,
+    paths_router,
     takedowns_router,
     cloudinary_router,
 )

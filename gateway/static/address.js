@@ -12,6 +12,9 @@ export function noteKey({ id, key, is_copy: isCopy }) {
   if (isCopy && key) keysOfCopies.set(id, key)
 }
 
+// An outdated copy that stays, as for its links, is opened by its id alone.
+export const forgetKey = (/** @type {string} */ id) => keysOfCopies.delete(id)
+
 // Going to an admins' view or back loads the page anew. After a login, the address is restored only later.
 export const adminView = () => ["workers", "activity"].find((view) => view === new URLSearchParams(location.search).get("view"))
 

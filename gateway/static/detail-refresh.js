@@ -1,7 +1,7 @@
 // Refreshing a source's copy: the service forgets its sizes, and asks the origin again.
 
 import { mayChange } from "./accounts.js"
-import { addressOf, addressed } from "./address.js"
+import { addressOf, addressed, forgetKey } from "./address.js"
 import { allowed, pathOf, service } from "./api.js"
 import { save, storedImage } from "./detail-state.js"
 import { button, find, say, sayError } from "./dom.js"
@@ -51,26 +51,27 @@ const isAnothers = ({ owner }) => owner !== user().id && !owner.startsWith(SOURC
  * @param {import("./typed-hiding.js").Described[]} described
  */
 function openInstead(fresh, described) {
-  const { steps } = addressed()
+  const { id, steps } = addressed()
+  forgetKey(id)
   const isOutdated = hasHiddenArea(steps ?? "", described)
   location.replace(addressOf(fresh.id, isOutdated ? "" : steps))
   if (isOutdated) say("The source's file has changed, so the steps were left out. Draw the hidden areas again.")
 }
 
-/** Goes on from an outdated copy to the one that has its key now. Returns whether there is one. */
+/** Goes on to the picture that the addressed path shows now, if that is another. Returns whether it is. */
 export async function openSuccessor() {
   const { id, key } = addressed()
   if (!key) return false
-  // The demo user lists a trial source's pictures only by their owner.
+  /** @type {{ items: { owner: string, image_id: string | null }[] }} */
+  const { items } = await service.read("api/v1/paths", { query: { key } })
+  // An admin sees the sources of all accounts, and two of them may have the key.
   const shown = storedImage()
-  const filter = shown?.id === id ? { key, owner: shown.owner } : { key }
-  for await (const found of service.images(filter)) {
-    if (!found.is_copy || found.id === id) continue
-    const { steps } = await allowed()
-    if (addressed().id === id) openInstead(found, steps)
-    return true
-  }
-  return false
+  const ids = items.filter(({ owner }) => shown?.id !== id || owner === shown.owner).map(({ image_id }) => image_id)
+  const current = ids.find(Boolean)
+  if (!current || ids.includes(id)) return false
+  const [fresh, { steps }] = await Promise.all([service.get(current), allowed()])
+  if (addressed().id === id) openInstead(fresh, steps)
+  return true
 }
 
 /**

@@ -38,6 +38,8 @@ export async function openAddressed() {
     return
   }
   try {
+    // A bookmark of a source's picture means its path. If the origin can't be asked, the known copy will do.
+    if (image?.id !== id && (await openSuccessor().catch(() => false))) return
     const found = await service.get(id)
     if (addressed() !== id) return
     if (found.trashed) return leaveTrashed(found)

@@ -76,6 +76,40 @@ def test_opening_a_copy_whose_file_has_changed_shows_the_new_file(page, trial):
     expect_changed_picture(page)
 
 
+@pytest.mark.xdist_group("browser.trial")
+@pytest.mark.parametrize("since", ["nothing", "purged", "linked-and-fetched", "fetched"])
+def test_a_bookmark_shows_the_paths_new_file(page, trial, since):
+    file = trial.folder / f"photos/crane-{since}.jpg"
+    copy = fetched(trial, "photos", file)
+    user = trial.as_user()
+    if since == "linked-and-fetched":
+        link = {"processing": "resize:20"}
+        trial.http.post(f"{copy['links']['self']}/links", headers=user, json=link).raise_for_status()
+    file.write_bytes(CHANGED)
+    if since != "nothing":
+        purge = {"key": copy["key"], "fetch": since != "purged"}
+        trial.http.post("/api/v1/purges", headers=user, json=purge).raise_for_status()
+
+    visit(page, f"{trial.url}/#{copy['id']}/playground?key={copy['key']}&steps=resize:90")
+
+    expect(page.locator("#preview-facts")).to_contain_text("90 × 30")
+
+
+@pytest.mark.xdist_group("browser.trial")
+def test_the_playground_takes_a_sources_picture_down(page, trial):
+    (trial.folder / "photos/egret.jpg").write_bytes(photo_jpeg(77, 55))
+    visit(page, trial.url)
+    page.locator("#search").fill(f"{trial.url}/s/photos/egret.jpg?w=50")
+    page.keyboard.press("Enter")
+    expect(page.locator("#preview")).to_have_attribute("data-state", "shown")
+
+    page.locator("#detail").get_by_role("button", name="Take down").click()
+    page.locator("#takedown-dialog").get_by_role("button", name="Take down").click()
+
+    expect(page.locator("#taken-title")).to_contain_text("is taken down")
+    assert trial.http.get("/s/photos/egret.jpg?w=50").status_code == 404
+
+
 def test_the_new_file_is_shown_even_if_the_page_learns_first_that_the_old_copy_is_gone(page, shop, origin):
     file = origin / "ibis.jpg"
     copy = fetched(shop, "supplier", file)

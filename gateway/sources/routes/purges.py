@@ -40,7 +40,7 @@ class PurgeRequest(BaseModel):
 
 
 class FetchedPath(BaseModel):
-    """The outcome of `fetch` in one source."""
+    """What a path shows in one source."""
 
     owner: str = Field(description="the source's account")
     image_id: UUID | None = Field(description="the image that the path shows now; null if the file is gone")

@@ -52,6 +52,7 @@ OPERATIONS = {
     ("post", "/api/v1/links"),
     ("get", "/api/v1/processing"),
     ("get", "/api/v1/sources"),
+    ("get", "/api/v1/paths"),
     ("get", "/i/{signature}/{id}/{steps}"),
     ("get", "/s/{source}/{path}"),
     ("get", "/status/{id}"),

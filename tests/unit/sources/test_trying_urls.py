@@ -5,7 +5,7 @@ import pytest
 from common.config.source_fields import TrialSource
 from common.domain.accounts.demo_accounts import subject_of
 from common.domain.accounts.principal import Principal
-from tests.support.api.gateway import BOB, slug
+from tests.support.api.gateway import ALICE, BOB, slug
 from tests.support.api.previews import ask
 from tests.support.by_path.sources import CAT, OLD, made, shop, shown, signed
 
@@ -62,6 +62,37 @@ async def test_the_demo_user_has_no_access_to_other_sources_or_in_other_modes(mo
         log_demo_user_in(world)
 
         assert slug(await ask(world, DEMO, url=CAT)) == (404, "not-found")
+
+
+async def test_those_who_may_see_a_source_learn_which_image_a_key_shows():
+    async with shop({"mode": "embedded"}, TRIAL) as world:
+        log_demo_user_in(world)
+
+        found = await world.http.get("/api/v1/paths?key=shop/cat.jpg", headers=DEMO)
+
+        image_id = (await ask(world, DEMO, url=CAT)).json()["image_id"]
+        assert found.json() == {"items": [{"owner": "source:shop", "image_id": image_id}]}
+        assert slug(await world.http.get("/api/v1/paths?key=shop/cat.jpg", headers=BOB)) == (404, "not-found")
+        for key in ("shop/none.jpg", "shop/../shop/cat.jpg", "shop/"):
+            missing = await world.http.get("/api/v1/paths", headers=DEMO, params={"key": key})
+            assert missing.json() == {"items": [{"owner": "source:shop", "image_id": None}]}, key
+
+
+@pytest.mark.parametrize("focus", [None, [0.1, 0.1], [0.5, 0.5]])
+async def test_a_crop_is_read_and_written_with_what_it_asks_of_the_focus(focus):
+    async with shop() as world:
+        image_id = (await ask(world, url=CAT)).json()["image_id"]
+        await world.http.patch(f"/api/v1/images/{image_id}", headers=ALICE, json={"focus": focus})
+        for crop, position in {"": "focus", "&crop=center": "middle", "&crop=left": "left"}.items():
+            query = f"?w=32&h=32&fit=crop{crop}"
+            read = (await ask(world, url=CAT + query)).json()
+            of_query = (await ask(world, url=query, image=image_id)).json()
+            written = (await ask(world, image=image_id, processing=read["asked_processing"])).json()
+
+            for each in read, of_query:
+                assert each["asked_processing"].split("|")[0] == f"resize:32x32:fill:{position}"
+            assert "focus" not in read["processing"]
+            assert written["source_url"].endswith(CAT + query)
 
 
 async def test_the_playground_learns_whether_production_needs_a_signature():
