@@ -1,16 +1,31 @@
-// A double click on a tile's button counts once. After its first half, the next tile's button or a dialog's may be under the pointer.
+// The second half of a double click counts only on the control that got the first. By then, a dialog may have opened or closed,
+// or the next tile may be under the pointer.
 
-let hasBegunOnButton = false
+const CONTROLS = "a, button, label, summary"
+
+/** @type {Element | null} */
+let firstControl = null
+let isStray = false
 
 /** @param {MouseEvent} event */
-function onClick(event) {
-  const isOnButton = event.target instanceof Element && event.target.matches(".row .actions button")
-  if (event.detail <= 1) {
-    hasBegunOnButton = isOnButton
-  } else if (hasBegunOnButton || isOnButton) {
-    event.preventDefault()
-    event.stopPropagation()
-  }
+function onPress({ target, detail }) {
+  if (!(target instanceof Element)) return
+  if (detail <= 1) firstControl = target.closest(CONTROLS) ?? target
+  // A tile's button counts once, also while its tile is still there.
+  isStray = detail > 1 && (!firstControl?.contains(target) || target.matches(".row .actions button"))
 }
 
-export const watchDoubleClicks = () => addEventListener("click", onClick, { capture: true })
+/** @param {MouseEvent} event */
+function dropStray(event) {
+  // The keyboard's clicks have no count.
+  if (!isStray || !event.detail) return
+  event.preventDefault()
+  event.stopPropagation()
+}
+
+export function watchDoubleClicks() {
+  addEventListener("mousedown", onPress, { capture: true })
+  for (const type of /** @type {const} */ (["mousedown", "click", "dblclick"])) addEventListener(type, dropStray, { capture: true })
+  // Questions share a dialog, so the next one has the same buttons.
+  addEventListener("close", () => (firstControl = null), { capture: true })
+}
