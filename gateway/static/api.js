@@ -3,6 +3,7 @@
 import { Client, Unreachable } from "./client/index.js"
 import { encoded, isInSource, queryOf } from "./client/sources.js"
 import { NONE_HIDES_ALL, hidingSize } from "./hiding.js"
+import { noted } from "./noted-changes.js"
 import { reworded } from "./problems.js"
 import { settings, token, user } from "./session.js"
 import { USUAL_WIDTH, wholePresets } from "./shapes.js"
@@ -37,10 +38,23 @@ async function inPageWords(path, options, send) {
   }
 }
 
+// Tells Undo of every change that it sends. All other methods go through these two.
+class NotingClient extends PageClient {
+  request(path, options) {
+    return noted(path, options, () => super.request(path, options))
+  }
+
+  read(path, options) {
+    return noted(path, options, () => super.read(path, options))
+  }
+}
+
 // The address is relative, so the page also works below a path of a proxy. A click that fails says so at once.
-export const service = new PageClient(".", login, { ...known, maxAttempts: 1 })
+export const service = new NotingClient(".", login, { ...known, maxAttempts: 1 })
 // For many requests in a row, which may have to wait for the rate limit.
-export const patient = new PageClient(".", login, known)
+export const patient = new NotingClient(".", login, known)
+// As patient, but only for the requests of a step that undo.js remembers, and for those that take it back.
+export const undoable = new PageClient(".", login, known)
 
 // A public link on this page's own origin, whatever PUBLIC_URL is.
 export const shown = (url) => url.slice(url.lastIndexOf("/i/") + 1)

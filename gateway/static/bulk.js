@@ -1,6 +1,7 @@
 // Does one thing to many pictures: a few at a time, with progress, Cancel, and a report of what failed.
 
 import { holdChanges } from "./held-changes.js"
+import { Unconfirmed } from "./lost-responses.js"
 import { limited } from "./pacing.js"
 import { Report } from "./report.js"
 import { outOf } from "./words.js"
@@ -34,6 +35,8 @@ async function run(images, doing, done, action) {
   const inTurn = limited(AT_ONCE)
   /** @type {string[][]} */
   const failures = []
+  /** @type {string[][]} */
+  const unconfirmed = []
   const left = new Set(images)
   let isStopped = false
   const step = async (/** @type {Image} */ image) => {
@@ -44,15 +47,20 @@ async function run(images, doing, done, action) {
       await action(image)
       left.delete(image)
     } catch (/** @type {any} */ error) {
-      failures.push([image.key ?? image.trashed_key ?? image.filename, error.message])
+      const lines = error instanceof Unconfirmed ? unconfirmed : failures
+      lines.push([image.key ?? image.trashed_key ?? image.filename, error.message])
       isStopped ||= !error.status || error.status >= 500
     }
   }
   await holdChanges(images, () => Promise.all(images.map((image) => inTurn(() => step(image)))))
   if (left.size) {
-    const untried = left.size - failures.length
-    const note = [failures.length && `${failures.length} failed`, untried && `${untried} not tried`].filter(Boolean).join(" · ")
-    report.ended(`${outOf(images.length - left.size, images.length)} ${done}`, note, [{ title: "Failed", lines: failures }])
+    const untried = left.size - failures.length - unconfirmed.length
+    const counts = [failures.length && `${failures.length} failed`, unconfirmed.length && `${unconfirmed.length} not confirmed`, untried && `${untried} not tried`]
+    const lists = [
+      { title: "Failed", lines: failures },
+      { title: "Not confirmed", lines: unconfirmed },
+    ]
+    report.ended(`${outOf(images.length - left.size, images.length)} ${done}`, counts.filter(Boolean).join(" · "), lists)
   } else if (images.length) {
     report.close()
   }

@@ -1,6 +1,6 @@
-// Changes an image, and remembers its ETag. A later change that depends on its state then needn't read it first.
+// Changes an image as part of a step of Undo, and remembers its ETag. A later change that depends on its state then needn't read it first.
 
-import { IMAGES, patient, service } from "./api.js"
+import { IMAGES, undoable } from "./api.js"
 import { jsonOf, retrying } from "./client/network.js"
 
 /**
@@ -20,7 +20,7 @@ const etags = new WeakMap()
  */
 export function change(image, changes, conditions) {
   const attempt = async () => {
-    const response = await service.request(`${IMAGES}/${image.id}`, { method: "PATCH", json: changes, ...conditions })
+    const response = await undoable.request(`${IMAGES}/${image.id}`, { method: "PATCH", json: changes, maxAttempts: 1, ...conditions })
     const changed = await jsonOf(response)
     etags.set(changed, response.headers.get("ETag"))
     return changed
@@ -45,7 +45,7 @@ export async function changeUnless(image, changes, whyNot) {
       if (error.status !== 412) throw error
     }
   }
-  return patient.update(image, (now) => {
+  return undoable.update(image, (now) => {
     const reason = whyNot(now)
     if (reason) throw Object.assign(new Error(reason), { status: 409, now })
     return changes

@@ -6,9 +6,9 @@ import { each } from "./bulk.js"
 import { say, sayError } from "./dom.js"
 import { chosenAccount } from "./folders.js"
 import { forget, update } from "./list.js"
+import { outcomeOf } from "./lost-responses.js"
 import { notify } from "./notice.js"
 import { focusTiles, keepPlace } from "./tiles.js"
-import { rememberFinalDeletion } from "./undo.js"
 import { whatStays } from "./versions.js"
 import { plural } from "./words.js"
 
@@ -58,7 +58,6 @@ async function askAndDelete(chosen, questionAbout, action) {
   keepPlace(images)
   const handled = await each(images, "Deleting", "deleted", async (image) => (await deleteIfTrashed(image)) || spared.add(image))
   const deleted = handled.filter((image) => !spared.has(image))
-  if (deleted.length) rememberFinalDeletion()
   const words = [
     deleted.length && `${named(deleted)} deleted for good.`,
     spared.size && `${plural(spared.size, "picture")} ${spared.size === 1 ? "was" : "were"} restored meanwhile, and not deleted.`,
@@ -81,7 +80,9 @@ async function deleteIfTrashed(image) {
         return false
       }
       // The patient client would wait for the rate limit and then delete, without another check.
-      await service.read(`${IMAGES}/${image.id}`, { method: "DELETE", query: { trashed: true } })
+      const deleting = service.read(`${IMAGES}/${image.id}`, { method: "DELETE", query: { trashed: true } })
+      // If it has happened, the picture isn't found.
+      await outcomeOf(deleting, () => service.get(image), () => false)
     } catch (/** @type {any} */ error) {
       if (error.status === 429 && attempt < MAX_ATTEMPTS) {
         // The wait has to free room for two requests, which the other pictures compete for.

@@ -11,7 +11,6 @@ import { button, find, icon, make, say, sayError } from "./dom.js"
 import { user } from "./session.js"
 import { isSameShape } from "./shapes.js"
 import { fileName } from "./snippets.js"
-import { rememberFinalDeletion } from "./undo.js"
 import { needsToken } from "./window.js"
 import { addressUntil, resultAddress } from "./window-pictures.js"
 import { allResults, bytes, format, isShownAsOriginal, isShownByBrowsers, mayRetry, progress } from "./words.js"
@@ -70,7 +69,6 @@ async function remove(name) {
   const words = { question: `Delete the size “${name}” of “${filename}”?`, answer: "Delete the size", warning: isHiding ? HIDES : "", effect: LINKS_STAY }
   if (!(await mayChange([image], words))) return
   await service.deleteRendition(id, name, { force: isHiding })
-  rememberFinalDeletion()
   await refresh(id)
   say(`The size “${name}” is deleted.`)
   // Its button is gone.

@@ -119,7 +119,7 @@ function changed(found) {
 export const removeTag = (of, tag) =>
   inTurn(async () => {
     if (!(await mayEdit(of))) return
-    changed(await retag(of, [tag], false))
+    changed((await retag(of, [tag], false)).image)
     show(stored)
   })
 
@@ -155,7 +155,7 @@ async function saveField(id, name) {
     update(found)
     if (window) recount()
   } else if (name === "tag" && text) {
-    changed(await retag({ id }, typedTags(text), true))
+    changed((await retag({ id }, typedTags(text), true)).image)
   }
   // Somebody may have typed on.
   if (drafts.get(id)?.[name] === value) delete drafts.get(id)[name]

@@ -12,6 +12,7 @@ import { isBusy, moveAll } from "./move-task.js"
 import { labelOf, learnNames } from "./names.js"
 import { user } from "./session.js"
 import { moveToTrash } from "./trash.js"
+import { rememberOtherChange } from "./undo.js"
 import { rememberRename } from "./whereabouts.js"
 import { plural } from "./words.js"
 
@@ -92,6 +93,8 @@ async function rename(folder) {
   const target = await askForFolder({ title: `Rename or move “${nameOf(folder)}”`, start: folder, moved: folder, note, owner })
   if (target === null) return
   if (!images.length) {
+    // Only the page knows an empty folder, so no request tells of this.
+    rememberOtherChange()
     rememberRename({ owner: owner ?? user().id, from: folder, to: target })
     follow(folder, target)
     rememberFolder(target)
@@ -126,6 +129,7 @@ async function remove(folder) {
   const warning = isFiltered() ? NOT_ONLY_FOUND : ""
   const images = await picturesIn(folder)
   if (!images) return
-  if (images.length && !(await moveToTrash(images, warning))) return
+  if (!images.length) rememberOtherChange()
+  else if (!(await moveToTrash(images, warning))) return
   follow(folder, folderOf(folder.slice(0, -1)))
 }

@@ -283,16 +283,20 @@ function drop(id) {
   afterChange()
 }
 
-// Adds or removes these tags, and keeps those that others set meanwhile. Returns the image.
+// Adds or removes these tags, and keeps those that others set meanwhile. Returns the `image`, and whether it `isChanged`.
 export async function retag(image, named, isAdded) {
   const isIt = (each) => named.some((tag) => isSameTag(each, tag))
   const added = (tags) => named.reduce((all, tag) => (all.some((each) => isSameTag(each, tag)) ? all : [...all, tag]), tags)
-  const changed = await patient.update(image, ({ tags }) => ({ tags: isAdded ? added(tags) : tags.filter((each) => !isIt(each)) }))
+  let before
+  const changed = await patient.update(image, ({ tags }) => {
+    before = tags
+    return { tags: isAdded ? added(tags) : tags.filter((each) => !isIt(each)) }
+  })
   if (isAdded || matches(changed, filter())) update(changed)
   else forget(changed.id)
   if (!isAdded) doubt()
   recount()
-  return changed
+  return { image: changed, isChanged: before.length !== changed.tags.length }
 }
 
 // Whether it was trashed, restored or moved out of view. After other changes, a tile stays where it is.

@@ -10,6 +10,7 @@ import { filter } from "./filter.js"
 import { folderOf, rereadFolders } from "./folders.js"
 import { holdChanges, showOrHold } from "./held-changes.js"
 import { forget, update } from "./list.js"
+import { Unconfirmed, outcomeOf } from "./lost-responses.js"
 import { limited } from "./pacing.js"
 import { Report } from "./report.js"
 import { matches } from "./search.js"
@@ -98,6 +99,11 @@ class MoveTask {
   /** @type {Map<Move, string>} */
   #failed = new Map()
   /**
+   * The moves that may have happened, each with its picture as it would be then.
+   * @type {Map<Move, Image>}
+   */
+  #unconfirmed = new Map()
+  /**
    * The failed moves for which another attempt would fail too.
    * @type {Set<Move>}
    */
@@ -155,22 +161,28 @@ class MoveTask {
     this.#follow ??= followRenames()
   }
 
+  #toTakeBack() {
+    return new Map([...this.#moved, ...this.#unconfirmed])
+  }
+
   #takeBack = async () => {
     if (isBusy()) return false
-    if (!this.#moved.size) {
+    if (!this.#toTakeBack().size) {
       say("No picture was moved.")
       return true
     }
     const { renamed, onUndone } = this.#options
-    const waysBack = new Map([...this.#moved].map(([move, now]) => [move, this.#wayBack(move.image, now)]))
+    const waysBack = new Map([...this.#toTakeBack()].map(([move, now]) => [move, this.#wayBack(move.image, now)]))
     const reversed = renamed && { from: renamed.to, to: renamed.from }
     const back = new MoveTask([...waysBack.values()], { where: "back", undoes: this.#takeBack, renamed: reversed })
     await back.run()
 
     for (const [move, wayBack] of waysBack) {
-      if (back.#moved.has(wayBack) || back.#hopeless.has(wayBack)) this.#moved.delete(move)
+      if (!back.#moved.has(wayBack) && !back.#hopeless.has(wayBack)) continue
+      this.#moved.delete(move)
+      this.#unconfirmed.delete(move)
     }
-    if (this.#moved.size) return false
+    if (this.#toTakeBack().size) return false
     if (this.#rename) forgetRename(this.#rename)
     if (back.#moved.size) onUndone?.()
     return true
@@ -238,6 +250,7 @@ class MoveTask {
     try {
       const image = await this.#send(move)
       this.#moved.set(move, image)
+      this.#unconfirmed.delete(move)
       show(image)
     } catch (error) {
       const { status, message, now } = /** @type {Failure} */ (error)
@@ -257,8 +270,10 @@ class MoveTask {
     let wanted = { key, filename }
     for (let number = 2; ; ) {
       try {
-        return await this.#change(move, wanted.filename === image.filename ? { key: wanted.key } : wanted)
+        const changing = this.#change(move, wanted.filename === image.filename ? { key: wanted.key } : wanted)
+        return await outcomeOf(changing, () => service.get(image), (now) => keyOf(now) === wanted.key)
       } catch (error) {
+        if (error instanceof Unconfirmed) this.#unconfirmed.set(move, { ...image, ...wanted })
         if (/** @type {Failure} */ (error).slug !== "key-taken") throw error
       }
       while (this.#wanted.has(placeOf(image, folder + numbered(name, number)))) number += 1
@@ -285,23 +300,28 @@ class MoveTask {
     const trashed = [...this.#moved.values()].filter((image) => image.trashed)
     const arrived = this.#moved.size - trashed.length
     const renamed = [...this.#moved].filter(([{ key }, image]) => key !== keyOf(image))
+    const failed = [...this.#failed].filter(([move]) => !this.#unconfirmed.has(move))
+    const unconfirmed = [...this.#failed].filter(([move]) => this.#unconfirmed.has(move))
+    const lineOf = (/** @type {[Move, string]} */ [{ image }, reason]) => [folderOf(image.key ?? "") + image.filename, reason]
     const untried = left.length - this.#failed.size
     const title = `${arrived < this.#moves.length ? outOf(arrived, this.#moves.length) : plural(arrived, "picture")} moved ${where}`
     const counts = [
-      this.#failed.size && `${this.#failed.size} failed.`,
+      failed.length && `${failed.length} failed.`,
+      unconfirmed.length && `${unconfirmed.length} not confirmed.`,
       untried && `${untried} not tried.`,
       trashed.length && `${trashed.length} in the trash.`,
       whatStays,
       arrived && PATHS_CHANGED,
     ]
     const lists = [
-      { title: "Failed", lines: [...this.#failed].map(([{ image }, reason]) => [folderOf(image.key ?? "") + image.filename, reason]) },
+      { title: "Failed", lines: failed.map(lineOf) },
+      { title: "Not confirmed", lines: unconfirmed.map(lineOf) },
       { title: "In the trash", lines: trashed.map((image) => [image.filename, `Somebody has deleted it. If it is restored, its path is ${keyOf(image)}`]) },
       { title: "Name taken, both kept", lines: renamed.map(([{ filename }, image]) => [filename, `Its path is now ${keyOf(image)}`]) },
     ]
     const actions = [
       left.some((move) => !this.#hopeless.has(move)) && ["Try again", () => (undoes ? undo(undoes) : this.run())],
-      this.#moved.size > 0 && !undoes && ["Undo", () => undo(this.#takeBack)],
+      this.#toTakeBack().size > 0 && !undoes && ["Undo", () => undo(this.#takeBack)],
     ]
     report.ended(title, counts.filter(Boolean).join(" "), lists)
     report.offer(actions.filter(Boolean))

@@ -15,7 +15,7 @@ import { chosen, focusTiles, list } from "./tiles.js"
 import { moveToTrash, restore } from "./trash.js"
 import { linkWarning } from "./window.js"
 import { setWindows } from "./window-selection.js"
-import { plural, typedTags } from "./words.js"
+import { outOf, plural, typedTags } from "./words.js"
 
 const TAGS_OFFERED = 12
 
@@ -125,8 +125,11 @@ function showCount() {
   list.toggleAttribute("data-selecting", chosen.size > 0)
 }
 
-async function changeAll(images, doing, done, action) {
-  if ((await each(images, doing, done, action)).length === images.length) say(`${plural(images.length, "picture")} ${done}.`)
+function saidOfTagging(count, total, tags, isAdded) {
+  const done = isAdded ? "tagged" : "untagged"
+  if (count === total) return `${plural(total, "picture")} ${done}.`
+  if (count) return `${outOf(count, total)} ${done}. The rest ${isAdded ? `had ${tags} already` : `didn't have ${tags}`}.`
+  return `Nothing changed: ${isAdded ? "every" : "no"} selected picture has ${tags}.`
 }
 
 async function tagAll(images) {
@@ -149,10 +152,13 @@ async function tagAll(images) {
   const pictures = plural(images.length, "picture")
   const words = isAdded ? { question: `Add ${tags} to ${pictures}?`, answer: "Add" } : { question: `Remove ${tags} from ${pictures}?`, answer: "Remove" }
   if (!(await mayChange(images, words))) return
-  await changeAll(images, isAdded ? "Tagging" : "Untagging", isAdded ? "tagged" : "untagged", async (image) => {
-    const changed = await retag(image, named, isAdded)
-    if (chosen.has(image.id)) chosen.set(image.id, changed)
+  let count = 0
+  const handled = await each(images, isAdded ? "Tagging" : "Untagging", "done", async (image) => {
+    const { image: now, isChanged } = await retag(image, named, isAdded)
+    if (isChanged) count += 1
+    if (chosen.has(image.id)) chosen.set(image.id, now)
   })
+  if (handled.length === images.length) say(saidOfTagging(count, images.length, tags, isAdded))
 }
 
 async function copyLinks(images) {

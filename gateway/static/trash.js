@@ -1,7 +1,7 @@
 // Puts pictures into the trash, and gets them back. That isn't final, so only an admin is asked.
 
 import { mayChange, mayTrash } from "./accounts.js"
-import { patient } from "./api.js"
+import { patient, service, undoable } from "./api.js"
 import { each } from "./bulk.js"
 import { numbered } from "./clashes.js"
 import { changeUnless } from "./conditional-changes.js"
@@ -11,6 +11,7 @@ import { recount } from "./filter.js"
 import { folderOf, rereadFolders } from "./folders.js"
 import { openHiddenFiles } from "./hidden-files.js"
 import { forget, rowOf, update } from "./list.js"
+import { Unconfirmed, outcomeOf } from "./lost-responses.js"
 import { notify } from "./notice.js"
 import { recheckList } from "./recheck.js"
 import { takeDown } from "./takedown.js"
@@ -20,6 +21,7 @@ import { followRenames, whereAre } from "./whereabouts.js"
 
 /**
  * @typedef {import("./client/index.js").Image} Image
+ * @typedef {import("./client/index.js").Client} Client
  * @typedef {import("./whereabouts.js").Follow} Follow
  */
 
@@ -47,7 +49,7 @@ export async function moveToTrash(images, warning = "") {
   const [uploads, copies] = [images.filter(({ is_copy }) => !is_copy), images.filter(({ is_copy }) => is_copy)]
   if (!(await mayTrash(uploads, warning))) return false
   keepPlace(images)
-  const deletion = new Deletion(each(uploads, "Moving to the trash:", "moved to the trash", trashOne))
+  const deletion = new Deletion(trashAll(uploads))
   const trashed = await deletion.announce()
   const isDone = !deletion.isWithdrawn && trashed.length === uploads.length && (!copies.length || (await takeDown(copies)))
   finish(trashed)
@@ -63,17 +65,31 @@ export async function moveToTrash(images, warning = "") {
 export async function trashReplaced(image, onUndone) {
   if (!(await mayTrash([image]))) return null
   await trashOne(image)
-  const deletion = new Deletion(Promise.resolve([image]), onUndone)
+  const deletion = new Deletion(Promise.resolve({ trashed: [image], unconfirmed: [] }), onUndone)
   finish(await deletion.announce())
   return deletion.undo
+}
+
+/** @param {Image[]} images */
+async function trashAll(images) {
+  /** @type {Image[]} */
+  const unconfirmed = []
+  const trashed = await each(images, "Moving to the trash:", "moved to the trash", (image) =>
+    trashOne(image).catch((error) => {
+      if (error instanceof Unconfirmed) unconfirmed.push(image)
+      throw error
+    }),
+  )
+  return { trashed, unconfirmed }
 }
 
 /** @param {Image} image */
 async function trashOne(image) {
   // Once it is restored, an earlier version is the current picture, and would take all versions along.
-  const whyNot = (/** @type {Image} */ now) => !now.former_key && IS_RESTORED
+  const whyNot = (/** @type {Image} */ now) => !now.former_key && !now.trashed && IS_RESTORED
   try {
-    update(await (image.former_key ? changeUnless(image, { trashed: true }, whyNot) : patient.trash(image)))
+    const trashing = image.former_key ? changeUnless(image, { trashed: true }, whyNot) : undoable.trash(image)
+    update(await outcomeOf(trashing, () => service.get(image), (now) => now.trashed))
   } catch (/** @type {any} */ error) {
     if (error.status === 404) forget(image.id)
     throw error
@@ -85,15 +101,18 @@ class Deletion {
   // Whether the user has asked to undo it.
   isWithdrawn = false
   #follow = followRenames()
+  #trashing
+  // What Undo has yet to restore. Restoring does no harm to a picture whose deletion never arrived.
   #inTrash
   #onUndone
 
   /**
-   * @param {Promise<Image[]>} trashing
+   * @param {ReturnType<typeof trashAll>} trashing
    * @param {() => void} [onUndone]
    */
   constructor(trashing, onUndone) {
-    this.#inTrash = trashing
+    this.#trashing = trashing
+    this.#inTrash = trashing.then(({ trashed, unconfirmed }) => [...trashed, ...unconfirmed])
     this.#onUndone = onUndone
     rememberUndo(this.#takeBack)
   }
@@ -102,9 +121,11 @@ class Deletion {
 
   // Returns the pictures that are trashed, once it has ended.
   async announce() {
-    const trashed = await this.#inTrash
-    if (!trashed.length) forgetUndo(this.#takeBack)
-    else if (!this.isWithdrawn) notify(`${are(trashed)} in the trash.`, ["Undo", this.undo])
+    const { trashed, unconfirmed } = await this.#trashing
+    const sentences = [trashed.length && `${are(trashed)} in the trash.`, unconfirmed.length && `${named(unconfirmed)} may be in the trash.`]
+    const words = sentences.filter(Boolean).join(" ")
+    if (!words) forgetUndo(this.#takeBack)
+    else if (!this.isWithdrawn) notify(words, ["Undo", this.undo])
     return trashed
   }
 
@@ -112,7 +133,7 @@ class Deletion {
     this.isWithdrawn = true
     const images = await this.#inTrash
     if (!images.length) return true
-    const outcome = await restoreAll(images, this.#follow)
+    const outcome = await restoreAll(images, this.#follow, undoable)
     const left = images.filter((image) => !outcome.restored.has(image) && !outcome.gone.includes(image))
     this.#inTrash = Promise.resolve(left)
     const failed = left.filter((image) => !outcome.hidden.includes(image))
@@ -130,7 +151,7 @@ class Deletion {
 /** @param {Image[]} images */
 export async function restore(images) {
   if (!(await mayChange(images, { question: `Restore ${named(images)}?`, answer: "Restore", effect: "Their links work again." }))) return
-  const outcome = await restoreAll(images, followRenames())
+  const outcome = await restoreAll(images, followRenames(), patient)
   tell(outcome)
   finish([...outcome.restored.values()])
 }
@@ -138,19 +159,21 @@ export async function restore(images) {
 /**
  * @param {Image[]} images
  * @param {Follow} follow
+ * @param {Client} client
  */
-async function restoreAll(images, follow) {
+async function restoreAll(images, follow, client) {
   /** @type {Outcome} */
   const outcome = { restored: new Map(), renamed: [], hidden: [], gone: [] }
   keepPlace(images)
   await each(images, "Restoring", "restored", async (image) => {
     try {
-      const restored = await restoreOne(image, follow).catch(async (error) => {
+      const restoring = restoreOne(image, follow, client).catch(async (error) => {
         if (error.slug !== "key-taken") throw error
-        const beside = await restoreBeside(await patient.get(image), follow)
+        const beside = await restoreBeside(await client.get(image), follow, client)
         outcome.renamed.push(beside)
         return beside
       })
+      const restored = await outcomeOf(restoring, () => service.get(image), (now) => !now.trashed)
       outcome.restored.set(image, restored)
       update(restored)
     } catch (/** @type {any} */ error) {
@@ -166,20 +189,22 @@ async function restoreAll(images, follow) {
 /**
  * @param {Image} image as it was before its deletion, or in the trash
  * @param {Follow} follow
+ * @param {Client} client
  */
-function restoreOne(image, follow) {
+function restoreOne(image, follow, client) {
   const { owner, key } = image
-  if (!key || follow(owner, key) === key) return patient.restore(image)
+  if (!key || follow(owner, key) === key) return client.restore(image)
   // If somebody else has restored it, it stays where it is.
-  return patient.update(image, ({ trashed_key }) => ({ trashed: false, ...(trashed_key && { key: follow(owner, trashed_key) }) }))
+  return client.update(image, ({ trashed_key }) => ({ trashed: false, ...(trashed_key && { key: follow(owner, trashed_key) }) }))
 }
 
 /**
  * Restores a picture whose key another has taken, under the first numbered name that is free.
  * @param {Image} image
  * @param {Follow} follow
+ * @param {Client} client
  */
-async function restoreBeside(image, follow) {
+async function restoreBeside(image, follow, client) {
   // Somebody else has restored it.
   if (!image.trashed_key) return image
   const old = follow(image.owner, image.trashed_key)
@@ -187,7 +212,7 @@ async function restoreBeside(image, follow) {
   for (let number = 2; ; number++) {
     try {
       const key = folder + numbered(old.slice(folder.length), number)
-      return await patient.update(image, { trashed: false, key, filename: numbered(image.filename, number) })
+      return await client.update(image, { trashed: false, key, filename: numbered(image.filename, number) })
     } catch (/** @type {any} */ error) {
       if (error.slug !== "key-taken" || number === MAX_NUMBER) throw error
     }

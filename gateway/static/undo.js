@@ -28,10 +28,15 @@ export function rememberUndo(step) {
  */
 export const forgetUndo = (step) => steps.delete(step)
 
-const refuse = () => say("A deletion for good can't be undone.")
-
-// Ctrl+Z stops here, because it would otherwise take back something older than the screen names.
-export const rememberFinalDeletion = () => rememberUndo(refuse)
+/**
+ * Ctrl+Z stops here, because it would otherwise take back something older. The page's clients call this by themselves.
+ * @returns {Step}
+ */
+export function rememberOtherChange() {
+  const refuse = () => say("The last change can't be undone. Ctrl+Z undoes only moves, also those to the trash.")
+  rememberUndo(refuse)
+  return refuse
+}
 
 /**
  * Every button that undoes a step calls this, and not the step itself.

@@ -5,8 +5,10 @@ from playwright.sync_api import expect
 
 from tests.browser.actions import row, visit
 from tests.browser.interception import intercept
-from tests.browser.library_view import keys_below, stored
+from tests.browser.library_view import keys_below, retag, stored
 from tests.browser.undo_actions import change, delete, in_trash, move
+
+NO_UNDO = "The last change can't be undone. Ctrl+Z undoes only moves, also those to the trash."
 
 
 @pytest.fixture
@@ -54,6 +56,73 @@ def test_a_double_click_does_not_answer_the_trashs_question(page, stack, picture
     expect(page.locator("#undo")).to_contain_text("“a.jpg” deleted for good.")
 
 
+@pytest.mark.usefixtures("pictures")
+def test_a_double_click_on_a_dialogs_button_does_not_hit_what_lies_beneath(page, stack):
+    visit(page, f"{stack.url}/?folder=from")
+    page.get_by_label("Select a.jpg").check()
+    page.locator("#move-selected").click()
+    page.get_by_role("dialog").get_by_role("button", name="Cancel").click()
+
+    page.mouse.move(*middle_of(row(page, "b.jpg")))
+    click_again(page)
+
+    assert page.locator("#selected").text_content() == "1 selected"
+    # Two quick clicks on one control still count twice.
+    page.get_by_label("Select c.jpg").dblclick()
+    expect(page.get_by_label("Select c.jpg")).not_to_be_checked()
+
+
+@pytest.mark.usefixtures("pictures")
+def test_the_keyboard_does_not_undo_past_new_tags_but_the_button_does(page, stack):
+    visit(page, f"{stack.url}/?folder=from")
+    delete(page, "a.jpg")
+    page.get_by_label("Select b.jpg").check()
+    retag(page, "red", "Add")
+    expect(page.locator("#said")).to_have_text("1 picture tagged.")
+
+    page.keyboard.press("Control+z")
+
+    expect(page.locator("#said")).to_have_text(NO_UNDO)
+    assert in_trash(stack) == ["from/a.jpg"]
+    page.locator("#undo").get_by_role("button", name="Undo").click()
+    expect(page.locator("#undo")).to_contain_text("“a.jpg” is restored.")
+
+
+def test_any_request_that_changes_something_stops_the_keyboard(page, stack, pictures):
+    send = """async ([path, options]) => {
+        const { service } = await import("./static/api.js")
+        return service.read(path, options).then(() => "done", (error) => error.status)
+    }"""
+    visit(page, f"{stack.url}/?folder=from")
+    delete(page, "a.jpg")
+    delete(page, "b.jpg")
+    picture = f"api/v1/images/{pictures['c']['id']}"
+    link = [f"{picture}/links", {"method": "POST", "json": {"processing": "resize:50"}}]
+    refused = [picture, {"method": "PATCH", "json": {"focus": "nowhere"}}]
+    assert [page.evaluate(send, each) for each in (link, refused)] == ["done", 422]
+    page.keyboard.press("Control+z")
+    expect(page.locator("#undo")).to_contain_text("“b.jpg” is restored.")
+
+    assert page.evaluate(send, [picture, {"method": "PATCH", "json": {"private": True}}]) == "done"
+    page.keyboard.press("Control+z")
+
+    expect(page.locator("#said")).to_have_text(NO_UNDO)
+    assert in_trash(stack) == ["from/a.jpg"]
+
+
+def test_tagging_counts_only_the_pictures_that_change(page, stack, pictures):
+    visit(page, f"{stack.url}/?folder=from")
+    for name in "abc":
+        page.get_by_label(f"Select {name}.jpg").check()
+    said = page.locator("#said")
+
+    retag(page, "red", "Remove")
+    expect(said).to_have_text("Nothing changed: no selected picture has “red”.")
+    change(stack, pictures["a"], tags=["red"])
+    retag(page, "red", "Add")
+    expect(said).to_have_text("2 of 3 tagged. The rest had “red” already.")
+
+
 def test_undo_after_try_again_moves_all_back(page, stack, pictures):
     visit(page, f"{stack.url}/?folder=from")
     address = f"**/images/{pictures['b']['id']}*"
@@ -82,7 +151,7 @@ def test_the_keyboard_does_not_undo_past_a_deletion_for_good(page, stack):
 
     page.keyboard.press("Control+z")
 
-    expect(page.locator("#said")).to_have_text("A deletion for good can't be undone.")
+    expect(page.locator("#said")).to_have_text(NO_UNDO)
     assert in_trash(stack) == ["from/b.jpg"]
 
 
@@ -101,5 +170,5 @@ def test_the_keyboard_does_not_undo_past_a_deleted_size(page, stack, pictures):
 
     page.keyboard.press("Control+z")
 
-    expect(page.locator("#said")).to_have_text("A deletion for good can't be undone.")
+    expect(page.locator("#said")).to_have_text(NO_UNDO)
     assert in_trash(stack) == ["from/a.jpg"]
