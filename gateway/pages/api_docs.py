@@ -26,18 +26,34 @@ REDIRECT = f"{DOCS}/oauth2-redirect"
 ASSETS = f"{DOCS}/assets"
 # To resolve the references in one part of the description, Swagger UI converts all of it, which blocks the page for
 # seconds. This plugin leaves out the other paths. No reference leads into a path, and the security schemes have none.
-_PLUGINS = b"""plugins: [({ fn: { resolveSubtree } }) => ({ fn: {
+_RESOLVE_ONE_PART = b"""({ fn: { resolveSubtree } }) => ({ fn: {
     resolveSubtree(spec, part, options) {
         const [section, name] = part
         const paths = section === "paths" ? { [name]: spec.paths[name] } : {}
         const components = name === "securitySchemes" ? { [name]: spec.components[name] } : spec.components
         return resolveSubtree({ ...spec, paths, components }, part, options)
     },
-} }), () => ({ statePlugins: { spec: { wrapActions: { updateJsonSpec: (update) => (spec) => {
+} }),"""
+_ADD_DOCS_TAGS = b"""() => ({ statePlugins: { spec: { wrapActions: { updateJsonSpec: (update) => (spec) => {
     for (const operation of Object.values(spec.paths ?? {}).flatMap(Object.values))
         if (operation["x-docs-tag"]) operation.tags.push(operation["x-docs-tag"])
     return update(spec)
-} } } } })],"""
+} } } } }),"""
+# Swagger UI would say "Authorized" for ever. This reads the clock, since timers stop while a computer sleeps.
+_LOG_OUT_AT_EXPIRY = b"""() => {
+    const ends = new Map()
+    return {
+        statePlugins: { auth: { wrapActions: { authorizeOauth2: (authorize) => (login) => {
+            ends.set(login.auth.name, Date.now() + 1000 * login.token.expires_in)
+            return authorize(login)
+        } } } },
+        afterLoad: ({ authActions }) => setInterval(() => {
+            for (const [name, end] of ends)
+                if (end <= Date.now() && ends.delete(name)) authActions.logout([name])
+        }, 1000),
+    }
+},"""
+_PLUGINS = b"plugins: [" + _RESOLVE_ONE_PART + _ADD_DOCS_TAGS + _LOG_OUT_AT_EXPIRY + b"],"
 # The standalone mode's issuer is at the page's own address. Under another name, the browser would refuse its responses.
 _OWN_ISSUER = b"""requestInterceptor(request) {
     const { pathname } = new URL(request.url, location)

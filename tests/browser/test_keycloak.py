@@ -14,6 +14,7 @@ from playwright.sync_api import Page, expect
 from common.config.settings import Settings
 from tests.browser.actions import UPLOADS, expect_done, file, log_in, refuse_once, row, send
 from tests.browser.library_view import stored
+from tests.browser.other_views import STOP_ANIMATIONS
 from tests.browser.services import migrated_services
 from tests.support.access.keycloak_realm import KeycloakRealm
 from tests.support.polling import wait_until
@@ -98,7 +99,8 @@ def test_a_session_outlives_its_token(page: Page, services_stack: Stack) -> None
     with page.expect_response("**/openid-connect/token") as login:
         log_in(page)
     first = {"Authorization": f"Bearer {login.value.json()['access_token']}"}
-    expect(page.locator("#page")).to_be_visible()
+    send(page, file("sooner.jpg"))
+    expect_done(page, "sooner.jpg", timeout=60_000)
     wait_until(
         lambda: services_stack.http.get("/api/v1/usage", headers=first).status_code == 401,
         "the service to refuse the first token",
@@ -108,6 +110,33 @@ def test_a_session_outlives_its_token(page: Page, services_stack: Stack) -> None
 
     expect_done(page, "later.jpg", timeout=60_000)
     expect(page.get_by_text("Your session has ended")).to_be_hidden()
+
+
+def test_the_docs_are_authorized_for_as_long_as_their_token_lasts(page: Page, services_stack: Stack) -> None:
+    page.clock.install()
+    page.goto(f"{services_stack.url}/docs")
+    page.evaluate(STOP_ANIMATIONS)
+    page.get_by_role("button", name="Authorize", exact=True).click()
+    login = page.locator(".auth-container", has_text="authorizationCode").last
+    apply = login.get_by_role("button", name="Apply given OAuth2 credentials")
+    authorized = login.get_by_role("heading", name="Authorized")
+    with page.expect_popup() as window:
+        apply.click()
+    with page.expect_response("**/openid-connect/token") as exchange:
+        log_in(window.value)
+    token = exchange.value.json()
+    expect(authorized).to_be_visible()
+    bearer = {"Authorization": f"Bearer {token['access_token']}"}
+    assert services_stack.http.get("/api/v1/usage", headers=bearer).status_code == 200
+
+    page.clock.fast_forward(token["expires_in"] * 1000 // 2)
+    expect(authorized).to_be_visible()
+    page.clock.fast_forward(token["expires_in"] * 1000 // 2)
+
+    expect(authorized).to_be_hidden()
+    # Keycloak's session goes on, so one click is enough.
+    apply.click()
+    expect(authorized).to_be_visible()
 
 
 def test_a_picture_that_waits_for_a_login_does_not_go_to_another_user(
