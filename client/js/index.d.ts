@@ -166,7 +166,7 @@ export interface HiddenFile {
   binds_all: boolean
   created_at: string | null
   may_lift: boolean
-  /** In a list: its image's present name, unless that is deleted. */
+  /** In a list or a takedown: its image's present name, unless that is deleted. */
   filename: string | null
   /** After lifting: an admin's takedown still binds the account, or only its sources. */
   still_refused_by: "account" | "sources" | null

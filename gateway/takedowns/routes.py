@@ -119,7 +119,7 @@ async def _take_down(gateway: Gateway, caller: Principal, file: HiddenFile, reas
     sources = [each for each in gateway.url_parser.sources.values() if caller.may_see(each.owner)]
     done = await take_down(gateway.ports, caller, file, reason, sources, settings.signing_keys)
     resource = TakedownResource(
-        hidden_file=HiddenFileResource.of(done.hidden_file, caller),
+        hidden_file=HiddenFileResource.of(done.hidden_file, caller, done.filenames.get(done.hidden_file.image_id)),
         ended=[EndedImage.of(image) for image in done.ended],
         tags=done.tags,
         remaining=_remainders(done),

@@ -32,7 +32,7 @@ class TakenDown(NamedTuple):
         other_files: Images that have had the same key, but have another file, which stays allowed.
         watermarked: Images with a rendition that bears one of them as a watermark.
         has_more_watermarked: There may be further such images.
-        filenames: The file names of `other_files`.
+        filenames: The file names of the record's image and of `other_files`.
         watermarking: The names of the sources whose `defaults` draw one of them by its id.
     """
 
@@ -91,7 +91,7 @@ async def take_down(
         other_files=traces.other_files,
         watermarked=list(dict.fromkeys(watermarked)),
         has_more_watermarked=len(watermarked) == MAX_WATERMARKED,
-        filenames=await ports.hidden_files.filenames(traces.other_files),
+        filenames=await ports.hidden_files.filenames([hidden_file.image_id, *traces.other_files]),
         watermarking=[source.name for source in sources if _draws_one_of(source, image_ids)],
     )
 

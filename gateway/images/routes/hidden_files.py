@@ -36,7 +36,7 @@ class HiddenFileResource(BaseModel):
     binds_all: bool = Field(description="an admin has taken it down, so no source of any account shows it")
     created_at: datetime | None
     may_lift: bool = Field(description="you may allow it again")
-    filename: str | None = Field(None, description="in a list: its image's present name, unless that is deleted")
+    filename: str | None = Field(None, description="in a list or a takedown: its image's name, unless that is deleted")
     still_refused_by: Refuser | None = Field(
         None, description="after lifting: an admin's takedown still binds the `account`, or only its `sources`"
     )
