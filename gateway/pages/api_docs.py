@@ -41,17 +41,21 @@ _ADD_DOCS_TAGS = b"""() => ({ statePlugins: { spec: { wrapActions: { updateJsonS
 } } } } }),"""
 # Swagger UI would say "Authorized" for ever. This reads the clock, since timers stop while a computer sleeps.
 _LOG_OUT_AT_EXPIRY = b"""() => {
-    const ends = new Map()
-    return {
-        statePlugins: { auth: { wrapActions: { authorizeOauth2: (authorize) => (login) => {
-            ends.set(login.auth.name, Date.now() + 1000 * login.token.expires_in)
-            return authorize(login)
-        } } } },
-        afterLoad: ({ authActions }) => setInterval(() => {
-            for (const [name, end] of ends)
-                if (end <= Date.now() && ends.delete(name)) authActions.logout([name])
-        }, 1000),
+    const timers = new Map()
+    const authorizeOauth2 = (authorize, { authActions }) => (login) => {
+        const { name } = login.auth
+        const end = Date.now() + 1000 * login.token.expires_in
+        const check = () => {
+            if (Date.now() >= end) {
+                clearInterval(timers.get(name))
+                authActions.logout([name])
+            }
+        }
+        clearInterval(timers.get(name))
+        timers.set(name, setInterval(check, 1000))
+        return authorize(login)
     }
+    return { statePlugins: { auth: { wrapActions: { authorizeOauth2 } } } }
 },"""
 _PLUGINS = b"plugins: [" + _RESOLVE_ONE_PART + _ADD_DOCS_TAGS + _LOG_OUT_AT_EXPIRY + b"],"
 # The standalone mode's issuer is at the page's own address. Under another name, the browser would refuse its responses.
