@@ -44,6 +44,8 @@ _LOG_OUT_AT_EXPIRY = b"""() => {
     const timers = new Map()
     const authorizeOauth2 = (authorize, { authActions }) => (login) => {
         const { name } = login.auth
+        // Otherwise the next login would send this used code again.
+        delete login.auth.code
         const end = Date.now() + 1000 * login.token.expires_in
         const check = () => {
             if (Date.now() >= end) {
