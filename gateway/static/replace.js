@@ -8,7 +8,8 @@ import { stepsToFollow } from "./fixed-crops.js"
 import { forget } from "./list.js"
 import { title } from "./snippets.js"
 import { upload } from "./uploads.js"
-import { needsToken, windowOf } from "./window.js"
+import { needsToken } from "./window.js"
+import { chosenWithin } from "./window-uploads.js"
 
 // An upload may ask for so many. The others are added afterwards.
 const AT_UPLOAD = 20
@@ -63,9 +64,9 @@ async function sizesOf(old) {
 async function send(old, file, sizes, tell, signal, uncover) {
   // The picture keeps its name, with the new file's ending.
   const ending = title(old) === old.filename ? "" : file.name.slice(title({ filename: file.name }).length)
-  // With the key, the service passes the tags, the metadata and the window on.
-  const kept = old.key ? { key: old.key, replace: true, uncover } : { tags: old.tags, metadata: old.metadata, ...windowOf(old) }
-  const terms = { ...kept, private: old.private, filename: title(old) + ending }
+  // With the key, the service passes the tags and the metadata on.
+  const kept = old.key ? { key: old.key, replace: true, uncover } : { tags: old.tags, metadata: old.metadata }
+  const terms = { ...kept, ...chosenWithin(old), filename: title(old) + ending }
   const bare = () => upload(file, [], tell, signal, { ...terms, processing: "none" })
   if (!sizes.length) return Object.keys(old.renditions).join() === "default" ? upload(file, [], tell, signal, terms) : bare()
   try {

@@ -9,7 +9,7 @@ import { chosenSizes } from "./sizes.js"
 import { checkSize, hasStalled, untilAnswered, uploadAnyLength } from "./uploads.js"
 import { followRenames } from "./whereabouts.js"
 import { needsToken, windowInWords } from "./window.js"
-import { chosenWindow } from "./window-uploads.js"
+import { chosenWindow, chosenWithin } from "./window-uploads.js"
 import { isFinal } from "./words.js"
 
 // One check at a time keeps the order, and lets each see the names and bytes that earlier files have taken.
@@ -78,8 +78,10 @@ export class UploadTask {
       if (answer === "skip") throw new Skipped("Another picture has this name.")
       if (answer === "keep") await this.#checkInTurn(options, true)
       const { filename, key } = this
-      const terms = { filename, key, ...this.#window, ...(answer === "replace" && { replace: true, uncover: this.#mayUncover }) }
-      const send = () => receive(this.row, filename, uploadAnyLength(this.file, this.sizes, (part) => this.#tell(part), signal, terms))
+      const replaced = answer === "replace" ? holder : {}
+      // The choice may change while the file waits for its turn.
+      const terms = () => ({ filename, key, ...chosenWithin(this.#window, replaced), ...(answer === "replace" && { replace: true, uncover: this.#mayUncover }) })
+      const send = () => receive(this.row, filename, uploadAnyLength(this.file, this.sizes, (part) => this.#tell(part), signal, terms()))
       this.take(await sending(send))
       rereadFolders()
       return true

@@ -16,6 +16,19 @@ const storageKey = () => `window:${user().id}`
  */
 export const chosenWindow = () => JSON.parse(localStorage.getItem(storageKey()) ?? "{}")
 
+/**
+ * Returns the chosen terms, narrowed to those of the others. So a choice of last month ends no embargo of a replaced picture.
+ * @param {import("./window.js").Edges[]} others
+ * @returns {import("./window.js").Edges}
+ */
+export function chosenWithin(...others) {
+  const all = [chosenWindow(), ...others]
+  /** @param {"public_from" | "public_until"} edge */
+  const inOrder = (edge) => all.flatMap((each) => each[edge] ?? []).sort((a, b) => Date.parse(a) - Date.parse(b))
+  const edges = windowOf({ public_from: inOrder("public_from").at(-1), public_until: inOrder("public_until")[0] })
+  return all.some((each) => each.private) ? { ...edges, private: true } : edges
+}
+
 function showChoice() {
   const chosen = chosenWindow()
   part("upload-window").hidden = !needsToken(chosen)

@@ -260,6 +260,58 @@ def test_the_upload_itself_has_the_window_that_was_chosen_before(page, stack):
     assert uploaded("payslip.jpg")["private"]
 
 
+def choose_for_uploads(page, choice, start=None):
+    dialog = page.locator("#window-dialog")
+    page.get_by_role("button", name="When new pictures are public").click()
+    dialog.get_by_label(choice).check()
+    if start:
+        dialog.get_by_label("Start").fill(start)
+    dialog.get_by_role("button", name="Save").click()
+
+
+def upload_response(page):
+    return page.expect_response(lambda each: each.request.method == "POST" and each.url.endswith("/images"))
+
+
+def test_a_past_choice_ends_no_embargo_of_the_picture_that_an_upload_replaces(page, stack):
+    stored(stack, "launch.jpg", key="launch.jpg", public_from=LATER)
+    visit(page, stack.url)
+    choose_for_uploads(page, "Only for a time", "2020-01-01T00:00")
+
+    send(page, file("launch.jpg"))
+    with upload_response(page) as sent:
+        page.get_by_role("dialog").get_by_role("button", name="Replace", exact=True).click()
+
+    assert sent.value.json()["public_from"].startswith("2090")
+
+
+def test_a_replacement_in_the_opened_picture_is_private_if_new_pictures_are(page, stack):
+    image = stored(stack, "payslip.jpg")
+    visit(page, stack.url)
+    choose_for_uploads(page, "Never: private")
+    opened(page, stack, image)
+
+    with upload_response(page) as sent:
+        page.set_input_files("#replacement", file("new.jpg"))
+        page.locator("#question").get_by_role("button", name="Replace").click()
+
+    assert sent.value.json()["private"]
+
+
+def test_a_file_that_still_waits_follows_a_change_to_private(page, stack):
+    visit(page, stack.url)
+    checks = []
+    page.route("**/api/v1/images?*sha256=*", lambda route: checks.append(route))
+    with page.expect_request("**/api/v1/images?*sha256=*"):
+        send(page, file("payslip.jpg"))
+    choose_for_uploads(page, "Never: private")
+
+    with upload_response(page) as sent:
+        checks[0].continue_()
+
+    assert sent.value.json()["private"]
+
+
 def test_a_selection_gets_a_window_and_is_published_only_after_a_question(page, stack):
     images = [stored(stack, name, content=SMALL + name.encode()) for name in ("one.jpg", "two.jpg")]
     visit(page, stack.url)
