@@ -1,6 +1,6 @@
 """How busy many workers stay, and what they cost PostgreSQL.
 
-docs/reference/performance.md has the method.
+bench/README.md has the method.
 """
 
 import asyncio

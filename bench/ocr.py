@@ -1,6 +1,6 @@
 """Which share of a page's words Tesseract reads, before and after the steps for OCR.
 
-docs/reference/performance.md has the method.
+bench/README.md has the method.
 """
 
 import os

@@ -1,6 +1,6 @@
 """What a backlog costs each image, and how long other work waits beside it.
 
-docs/reference/performance.md has the method.
+bench/README.md has the method.
 """
 
 import asyncio

@@ -1,6 +1,6 @@
 """What a page of each list of jobs costs PostgreSQL beside a backlog.
 
-docs/reference/performance.md has the method.
+bench/README.md has the method.
 """
 
 import tempfile

@@ -1,6 +1,6 @@
 """What requests and an upgrade cost in a large library.
 
-docs/reference/performance.md has the method.
+bench/README.md has the method.
 """
 
 import asyncio
