@@ -25,6 +25,7 @@ nav:
   - Take uploads:
       - First steps: guides/first-steps.md
       - Let your users upload: guides/uploads.md
+      - Avatars: guides/avatar.md
       - By link: guides/links.md
       - Webhooks: guides/webhooks.md
   - Run it:
