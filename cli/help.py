@@ -56,20 +56,17 @@ def usage_of(parameter: Any) -> str:
     return names if parameter.is_flag else f"{names} {value}"
 
 
-def description_of(parameter: Any, quote: str = "") -> str:
-    """Returns the help of an option or argument, as in `the user's password; or set KEYCLOAK_PASSWORD`.
-
-    `quote` is put around the default value and the environment variable, such as a backtick for Markdown.
-    """
+def description_of(parameter: Any) -> str:
+    """Returns the help of an option or argument, as in `the user's password; or set KEYCLOAK_PASSWORD`."""
     notes = []
     if parameter.help:
         notes.append(parameter.help)
     if parameter.required and parameter.param_type_name == "option":
         notes.append("required")
     if parameter.default is not None and parameter.default is not False:
-        notes.append(f"default: {quote}{parameter.default}{quote}")
+        notes.append(f"default: {parameter.default}")
     if parameter.envvar:
-        notes.append(f"or set {quote}{parameter.envvar}{quote}")
+        notes.append(f"or set {parameter.envvar}")
     return "; ".join(notes)
 
 

@@ -1,8 +1,6 @@
 """Writes the example files and the reference pages that list the settings and the commands."""
 
-import inspect
 import json
-from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -10,15 +8,14 @@ from typing import Any
 from pydantic import BaseModel, SecretStr
 from typer.main import get_command
 
-from cli.help import description_of, usage_of
+from cli.help import SECTIONS
 from cli.main import app
 from common.config.settings import SECRETS, Settings
 
 ROOT = Path(__file__).parents[2]
 CONFIGURATION = "docs/reference/configuration.md"
 COMMANDS = "docs/reference/commands.md"
-EXIT_CODES = "Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."
-# A guide explains each of these commands, so the page links to it in place of the command's long help.
+# The index links each of these commands to the guide that explains it.
 GUIDES = {
     "accounts erase": "guides/erase.md",
     "backup": "operations/backup.md#one-server",
@@ -29,6 +26,7 @@ GUIDES = {
     "keys revoke": "operations/security.md#api-keys",
     "models install": "guides/install.md#the-face-models",
     "purge": "guides/sources.md#show-a-change-at-once",
+    "push": "guides/push.md",
     "renditions remove": "guides/remake.md#remove-a-size",
     "renditions update": "guides/remake.md#change-a-size-everywhere",
     "takedown": "guides/takedown.md",
@@ -86,54 +84,31 @@ def _row(*cells: str) -> str:
 
 
 def _commands_page() -> str:
-    """Options and exit codes that several commands share are explained once."""
-    commands = dict(_commands("image-processor", get_command(app)))
-    uses = Counter(parameter for command in commands.values() for parameter in _parameters(command))
-    shared: dict[str, str] = {}
-    for (usage, meaning), count in uses.items():
-        # If an option has several meanings, the most frequent one is shared.
-        if count > 1 and usage.startswith("-") and count >= uses[usage, shared.get(usage, "")]:
-            shared[usage] = meaning
-    page = "# Commands\n\n<!-- scripts/reference writes this page. -->\n"
-    for name, command in commands.items():
-        page += f"\n## `{name}`\n\n{_description(name, command)}\n"
-        parameters = _parameters(command)
-        if own := [(usage, meaning) for usage, meaning in parameters if shared.get(usage) != meaning]:
-            page += _table(own)
-        if names := [
-            f"`{usage.split()[0].rstrip(',')}`" for usage, meaning in parameters if shared.get(usage) == meaning
-        ]:
-            page += f"\n[Shared options](#shared-options): {', '.join(names)}.\n"
-    return page + "\n## Shared options\n" + _table(list(shared.items())) + f"\n{EXIT_CODES}\n"
+    """Lists the commands in the sections of the program's own help."""
+    program: Any = get_command(app)
+    page = (ROOT / COMMANDS).read_text(encoding="utf-8").partition(MARK)[0] + MARK
+    for title, names in SECTIONS.items():
+        page += f"\n## {title}\n\n| command | what it does |\n|---|---|\n"
+        for name in names:
+            for words, command in _commands(name, program.commands[name]):
+                summary, _, _ = command.help.partition("\n\n")
+                page += _row(_linked_name(words), summary)
+    return page
 
 
-def _description(name: str, command: Any) -> str:
-    summary, *details = inspect.cleandoc(command.help or "").split("\n\n")
-    if guide := GUIDES.get(name.partition(" ")[2]):
-        summary += f" See [the guide](../{guide})."
-        details = [each for each in details if each.startswith("Exit")]
-    return "\n\n".join([summary, *details]).replace(EXIT_CODES, "It has [the usual exit codes](#shared-options).")
+def _linked_name(words: str) -> str:
+    if words in GUIDES:
+        return f"[`{words}`](../{GUIDES[words]})"
+    return f"`{words}`"
 
 
 def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
     """Yields the commands, without the groups that only hold others."""
     below = getattr(command, "commands", {})
-    if not below or _parameters(command):
+    if not below or command.params:
         yield name, command
     for word, subcommand in below.items():
         yield from _commands(f"{name} {word}", subcommand)
-
-
-def _parameters(command: Any) -> list[tuple[str, str]]:
-    return [
-        (usage_of(parameter), description_of(parameter, "`")) for parameter in command.params if not parameter.hidden
-    ]
-
-
-def _table(parameters: list[tuple[str, str]]) -> str:
-    return "\n| parameter | meaning |\n|---|---|\n" + "".join(
-        _row(f"`{usage}`", meaning) for usage, meaning in parameters
-    )
 
 
 if __name__ == "__main__":

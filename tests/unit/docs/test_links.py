@@ -73,7 +73,7 @@ def test_the_source_files_that_pages_name_exist() -> None:
 
 def test_the_commands_that_pages_name_exist() -> None:
     reference = (ROOT / "docs/reference/commands.md").read_text()
-    commands = set(re.findall(r"^## `image-processor ([a-z-]+)", reference, re.MULTILINE))
+    commands = set(re.findall(r"^\| \[?`([a-z-]+)", reference, re.MULTILINE))
     named = {
         (page.name, name)
         for page in PAGES
