@@ -1,8 +1,7 @@
 # Everything in containers:
 #   grep -qs '^[^#]*COMPOSE_FILE' .env || printf '\nCOMPOSE_FILE=docker-compose.prod.yml\n' >> .env
 #   docker compose up -d --build
-# With three workers; WORKERS=3 in `.env` says it for every `up`, and one without either goes back to one worker:
-#   docker compose up -d --scale worker=3
+# For three workers, first put WORKERS=3 into `.env`.
 # With Prometheus and Grafana beside it (docs/operations/observability.md):
 #   docker compose --profile observability up -d --build
 #

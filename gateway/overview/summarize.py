@@ -28,7 +28,7 @@ _START = {
     True: "The worker is part of `image-processor serve` or `standalone`. Start that, or read its log if it runs.",
 }
 _ADD = {
-    False: "The workers are busy. Add some, as with `docker compose up -d --scale worker={}`. Each needs a free core.",
+    False: "The workers are busy. Add some, as with `WORKERS={}` in Compose's `.env`. Each needs a free core.",
     True: (
         "The server is busy. Raise WORKER_PROCESSES. Each process needs a free core, so the server may need more cores."
     ),

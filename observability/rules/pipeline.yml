@@ -28,7 +28,7 @@ groups:
         annotations:
           summary: "The oldest queued image was uploaded {{ $value | humanizeDuration }} ago"
           description: >-
-            Start more workers (`--scale worker=N`), unless another alert says why the workers do nothing. Images of low priority may wait
+            Start more workers (`WORKERS` in Compose), unless another alert says why the workers do nothing. Images of low priority may wait
             behind those of high priority: `image_processor_queue_depth` says which queue is long.
           runbook: docs/operations/runbook.md#the-whole-system
       - alert: ImageFailsAgainAndAgain

@@ -33,7 +33,7 @@ def test_state(figures, state):
     assert summarize(figures, is_one_process=False).state == state
 
 
-@pytest.mark.parametrize(("is_one_process", "advice"), [(False, "--scale worker=2"), (True, "WORKER_PROCESSES")])
+@pytest.mark.parametrize(("is_one_process", "advice"), [(False, "WORKERS=2"), (True, "WORKER_PROCESSES")])
 def test_busy_workers_get_a_forecast_and_advice(is_one_process, advice):
     summary = summarize(figures_of(BUSY, 412, 38), is_one_process=is_one_process)
 
@@ -63,15 +63,15 @@ def test_wanted_workers_are_rounded_up(workers, wanted):
 @pytest.mark.parametrize(
     ("figures", "is_one_process", "ending", "advice"),
     [
-        (figures_of(BUSY, 412, 60), False, "2 minutes; about 5 workers are needed", "--scale worker=5`"),
+        (figures_of(BUSY, 412, 60), False, "2 minutes; about 5 workers are needed", "WORKERS=5`"),
         (figures_of(BUSY, 412, 60), True, "2 minutes; about 10 processes are needed", "WORKER_PROCESSES"),
-        (figures_of(BUSY, 412, 59), False, "2 minutes", "--scale worker=2`"),
-        (figures_of(BUSY, 120_000, 60), False, "about 1,002 workers are needed", "--scale worker=8`"),
+        (figures_of(BUSY, 412, 59), False, "2 minutes", "WORKERS=2`"),
+        (figures_of(BUSY, 120_000, 60), False, "about 1,002 workers are needed", "WORKERS=8`"),
         (
             figures_of({a_report(busy=1, calls=100, calls_since=ago(60)): ago(2)}),
             False,
             "New pictures are waiting; about 3 workers are needed",
-            "--scale worker=3`",
+            "WORKERS=3`",
         ),
     ],
 )
