@@ -171,7 +171,7 @@ def push(
 
     FOLDER/a/cat.jpg becomes DIR/a/cat.jpg. With --rendition, it becomes DIR/NAME/a/cat.jpg for each NAME. \
 Several folders keep
-    their names below DIR. Hidden files, recycle bins, a NAS's snapshots and thumbnails, and a .photoslibrary's previews
+    their names below DIR. Dot files, recycle bins, a NAS's snapshots and thumbnails, and a .photoslibrary's previews
     are left out.
 
     If two results would have the same name, the later one in the alphabet gets a number, as in cat-2.jpg. If you have

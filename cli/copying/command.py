@@ -30,7 +30,7 @@ def backup(
 ) -> None:
     """Copy a server's data, also while it runs.
 
-    If you run it again, it copies only new pictures. To restore, copy TARGET and run `serve --data` on the copy.
+    If you run it again, it copies only new pictures. To restore, copy TARGET and run `serve --data` on the new folder.
 
     What a run replaces or removes stays in TARGET/earlier-backups, for the last seven days on which it ran. A backup \
 of 1.x stays until you remove it.
@@ -78,8 +78,8 @@ def claim_bucket(
     pictures, a marker in the bucket or folder says which database the store belongs to.
 
     If the store has another database's marker, the service doesn't sweep. If its own database has no images, it doesn't
-    even start. A copy deletes nothing in the store either: a PostgreSQL database that was restored, copied or moved, or
-    a restored or transferred server's folder. Nor does a snapshot that has seen its original's signs of life.
+    even start. A clone deletes nothing in the store either: a PostgreSQL database that was restored, copied or moved,
+    or a restored or transferred server's folder. Nor does a snapshot that has seen its original's signs of life.
 
     This command gives the store to this database, and lifts those restrictions. The sweep then clears away every
     picture that this database doesn't know, so make sure that no other installation uses the store.

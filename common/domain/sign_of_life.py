@@ -5,7 +5,7 @@ database on one server, from that server's start to its stop. So a snapshot neve
 the one that was current when it was made.
 
 A database that finds another instance's sign neither deletes nor signs, but watches it. If the sign stays the same, its
-writer is gone, as after a restart or a failover, and the database takes over. If it changes, the database is a copy.
+writer is gone, as after a restart or a failover, and the database takes over. If it changes, the database is a clone.
 """
 
 from dataclasses import dataclass, replace

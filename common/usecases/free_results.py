@@ -63,7 +63,7 @@ async def _delete_leftovers(ports: Ports, rendition_id: UUID) -> None:
 async def delete_expired_results(ports: Ports) -> None:
     """Deletes the results that were retired KEEP_RETIRED_FOR ago.
 
-    One of the workers begins that each minute. A copy of the database keeps them until it has claimed the store.
+    One of the workers begins that each minute. A clone keeps them until it has claimed the store.
     """
     try:
         if await ports.upkeep.claim_chore("retired", KEEP_RETIRED_FOR / 60) and not await ports.blobs.is_shared():

@@ -33,16 +33,16 @@ CLONE_ADVICE = (
     "Until then, deletions and erasures wait."
 )
 HOLD_FINDINGS = {
-    Hold.UNCLAIMED: "this database is a copy, or another database has claimed the store, "
+    Hold.UNCLAIMED: "this database is a clone, or another database has claimed the store, "
     "so nothing is deleted or swept",
-    Hold.OTHER_IS_ALIVE: "this database is a copy, or a copy has taken over: another one leaves signs of life in the "
+    Hold.OTHER_IS_ALIVE: "this database is a clone, or a clone has taken over: another one leaves signs of life in the "
     "store, so nothing is deleted or swept",
     Hold.WATCHING: "the store's sign of life isn't from this run of the database, so nothing is deleted or swept yet",
 }
 _WATCHING_ADVICE = (
     "After a restart, a failover or a restore, just keep the service running. It takes over if the sign stays the "
     "same for five minutes, or for an hour if the database lacks its last changes. "
-    "If this is a copy, give it a store of its own."
+    "If this is a clone, give it a store of its own."
 )
 _CONTENT = b"The database with this id keeps its pictures here. See `image-processor claim-bucket --help`.\n"
 

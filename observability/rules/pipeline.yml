@@ -206,7 +206,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "No file is deleted: the database is a copy, or another has claimed the store"
+          summary: "No file is deleted: the database is a clone, or another has claimed the store"
           description: >-
             Deletions, erasures and the sweep wait, because another database may use the object store. If no other
             installation uses it, run `image-processor claim-bucket`. Never do that for staging on production's store.

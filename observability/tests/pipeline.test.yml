@@ -357,7 +357,7 @@ tests:
         eval_time: 60m
         exp_samples: []
 
-  - name: "DeletionsWaitForClaim fires: the database is a copy"
+  - name: "DeletionsWaitForClaim fires: the database is a clone"
     interval: 1m
     input_series:
       - { series: 'image_processor_store_unclaimed{instance="a"}', values: '1x10' }

@@ -160,7 +160,7 @@ def test_a_second_server_is_refused_and_a_backup_is_not(bucket, server_in, tmp_p
     copy.start()
     assert copy.http.get(f"/api/v1/images/{image_id}/original", headers=first.as_user()).content == PHOTO
     assert (sweep(copy).returncode, sweep(first).returncode) == (1, 0)
-    assert "is a copy" in marker_line(copy)["detail"]
+    assert "is a clone" in marker_line(copy)["detail"]
 
     assert command(copy, "claim-bucket").returncode == 0
     assert (sweep(copy).returncode, sweep(first).returncode) == (0, 1)
@@ -189,7 +189,7 @@ def test_a_folder_that_was_copied_by_hand_deletes_nothing_until_it_claims(stoppe
 
     assert (deleted.status_code, original(production, image_id) == PHOTO) == (200, True)
     assert (sweep(staging).returncode, sweep(production).returncode) == (1, 0)
-    assert "is a copy" in marker_line(staging)["detail"]
+    assert "is a clone" in marker_line(staging)["detail"]
     assert command(staging, "claim-bucket", "--force").returncode == 0
     assert (sweep(staging).returncode, sweep(production).returncode) == (0, 1)
 
@@ -226,7 +226,7 @@ def test_staging_says_that_its_erasure_waits_for_a_claim(services, copy_database
     erased = command(staging, "accounts", "erase", account, "--yes", "--url", staging.url, "--user", "admin-user")
 
     assert (erased.returncode, "claim-bucket" in erased.stderr) == (1, True), erased.stderr
-    assert "is a copy" in marker_line(staging)["detail"]
+    assert "is a clone" in marker_line(staging)["detail"]
     assert sweep(staging).returncode == 1
     wait_until(lambda: "worker started" in staging.log(), "the worker", 30)
     metrics = f"http://127.0.0.1:{staging.worker_port}/metrics"

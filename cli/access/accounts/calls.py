@@ -134,7 +134,7 @@ async def _wait_until_erased(client: AsyncClient, account_id: str, images_left: 
         if account.get("waits_for_claim"):
             raise RequestFailed(
                 f"The erasure has begun, but the files of {printable(account_id)} stay: the service's database is a "
-                "copy, and its original may still need them. The erasure ends after `image-processor claim-bucket`. "
+                "clone, and its original may still need them. The erasure ends after `image-processor claim-bucket`. "
                 "Run that on the server only if no other installation uses the store."
             )
         progress.advance(images_left - account["images"])

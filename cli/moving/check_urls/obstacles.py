@@ -18,7 +18,7 @@ from common.errors import (
 )
 from gateway.dialects.unsigned_steps import step_of
 
-IGNORED_FILE = "a hidden file, as one whose name begins with a dot, or one in a recycle bin, snapshot or photo library"
+IGNORED_FILE = "a dot file, or a file in a recycle bin, snapshot or photo library"
 PRIVATE_SOURCE = "no signature, and the source isn't public: set its `public`"
 PRESETS_ONLY = "no signature and no preset: turn PRESETS_ONLY and IMGPROXY_ONLY_PRESETS off"
 
@@ -76,7 +76,7 @@ def ignored_file(file: SourcePath) -> str:
     unlisted = [name for name in folders if name not in file.source.dot_folders]
     if not unlisted or _SECRET_FOLDERS.intersection(unlisted) or is_ignored_path(file.path, folders):
         return IGNORED_FILE
-    return f"a hidden folder: if visitors may see it, add {', '.join(unlisted)} to the source's `dot_folders`"
+    return f"a dot folder: if visitors may see it, add {', '.join(unlisted)} to the source's `dot_folders`"
 
 
 def unlisted_file_type(extension: str) -> str:

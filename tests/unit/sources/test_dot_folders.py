@@ -1,4 +1,4 @@
-"""A folder's hidden files get 404 unless the source names their folder, and `check-urls` says the same."""
+"""A folder's dot files get 404 unless the source names their folder, and `check-urls` says the same."""
 
 import pytest
 
