@@ -40,7 +40,8 @@ x-host-file: &host-file
   bind: { create_host_path: false }
 
 x-build: &build
-  context: .
+  # Only `scripts/upgrade --back` sets it.
+  context: ${BUILD_CONTEXT:-.}
   args:
     SIMD: ${SIMD:-sse4}
     PILLOW: ${PILLOW:-simd}
@@ -59,6 +60,7 @@ x-hidden: &hidden
   REDIS_MEMORY: ""
   SIMD: ""
   COMPOSE_FILE: ""
+  BUILD_CONTEXT: ""
   COMPOSE_PATH_SEPARATOR: ""
   COMPOSE_PROFILES: ""
   COMPOSE_PROJECT_NAME: ""

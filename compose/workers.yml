@@ -15,7 +15,7 @@ services:
     <<: *program
     restart: unless-stopped
     build:
-      context: .
+      context: ${BUILD_CONTEXT:-.}
       dockerfile: Dockerfile.worker
       args:
         SIMD: ${SIMD:-sse4}

@@ -13,7 +13,7 @@ import httpx
 import pytest
 from PIL import Image
 
-from tests.support.deployment.docker_engine import ROOT, ProductionStack, engine_is_running, rollback_file
+from tests.support.deployment.docker_engine import ROOT, ProductionStack, engine_is_running
 from tests.support.files.pictures import png
 from tests.support.polling import wait_until
 from tests.support.released import LAST_RELEASE, LAST_RELEASE_OF_1
@@ -197,9 +197,9 @@ def upgrade_to(checkout, stack, traffic, also=lambda: None):
     check_programs(stack, traffic)
 
 
-def check_programs(stack, traffic):
-    """Checks that all are of the checkout's version, and that every image works."""
-    version = tomllib.loads((stack.checkout / "pyproject.toml").read_text())["project"]["version"]
+def check_programs(stack, traffic, checkout=None):
+    """Checks that all are of the version of that checkout, or else of the stack's, and that every image works."""
+    version = tomllib.loads(((checkout or stack.checkout) / "pyproject.toml").read_text())["project"]["version"]
     source = "from importlib.metadata import version; print(version('image-processor'))"
     for service, count in {"gateway": 1, "worker": 2}.items():
         assert [stack.run_python(each, source).strip() for each in stack.containers(service)] == [version] * count
@@ -241,20 +241,21 @@ def test_an_upgrade_and_a_rollback_under_traffic_lose_nothing(stack, tmp_path):
     square = shop.upload(21, processing="resize:50x50:fill:focus")
     pictures |= shop.pictures([licensed["result"]["url"], square["result"]["url"], *covered])
 
-    (release / "rollback.yml").write_text(rollback_file())
-    stack.files.append("rollback.yml")
-    configure(stack)
-    upgrade_to(release, stack, traffic)
+    traffic.during("upgrade", "--back", LAST_RELEASE, also=shop.ask_for_new_variants)
+    check_programs(stack, traffic, release)
     ended = [trashed, *refused]
     assert shop.statuses(ended) == dict.fromkeys(ended, 404)
     assert shop.pictures(pictures) == pictures
 
-    # A later `up` needs the file too.
+    # A later `up` neither fails at the newer database nor upgrades again.
     stack.up()
     stack.up("--no-deps", "prometheus")
-    traffic.check_all()
+    check_programs(stack, traffic, release)
     assert prometheus_image(stack) == upgraded
     assert recorded(stack, sample["value"][0]) == [sample]
+
+    upgrade_to(ROOT, stack, traffic)
+    assert "The database is up to date." in stack.compose("run", "--rm", "-T", "--no-deps", "migrate")
 
 
 def upgrade(stack, *arguments):

@@ -3,13 +3,17 @@
 A stand-in for Docker notes the commands. It keeps a list of containers for each service, and a file for each image.
 """
 
+import json
 import os
 import signal
 import subprocess
+from pathlib import Path
 
 import pytest
 
 from tests.support.deployment.docker_engine import ROOT
+from tests.support.released import LAST_RELEASE, LAST_RELEASE_OF_1
+from tests.support.released.beside import within_major_version
 
 pytestmark = pytest.mark.slow
 
@@ -21,7 +25,10 @@ case "$*" in
     *" ps -a --format "*)
         cat "$service" "stopped-$service" 2> /dev/null | sed 's/.*/com.docker.compose.oneoff=False/'
         echo com.docker.compose.oneoff=True ;;
-    *" build "*) echo new | tee images/api > images/worker ;;
+    *" build "*)
+        echo new | tee images/api > images/worker
+        echo "$BUILD_CONTEXT" > context
+        [ -z "$BUILD_CONTEXT" ] || cp "$BUILD_CONTEXT/pyproject.toml" "$BUILD_CONTEXT/Dockerfile.api" . ;;
     "tag "*) cp "images/$2" "images/$3" || exit ;;
     "rmi "*) rm "images/$service" ;;
     *alembic_version*) cat revision ;;
@@ -117,6 +124,47 @@ def test_nothing_is_replaced_after_a_failed_migration(upgrade):
     status, commands = upgrade("migrate")
 
     assert (status, "--scale" in commands) == (1, False)
+
+
+@within_major_version
+def test_a_rollback_builds_the_commit_and_replaces_the_gateways_first(upgrade, tmp_path):
+    status, commands = upgrade("nothing", "--back", LAST_RELEASE)
+
+    steps = ["build", "worker --check", "gateway=2", "stop old-gateway", "worker=4", "stop old-1 old-2", "-s reload"]
+    assert (status, sorted(steps, key=commands.index)) == (0, steps)
+    released = subprocess.check_output(["git", "show", f"{LAST_RELEASE}:pyproject.toml"], cwd=ROOT)
+    assert (tmp_path / "pyproject.toml").read_bytes() == released
+    assert not Path((tmp_path / "context").read_text().strip()).exists()
+
+
+@within_major_version
+def test_the_image_of_a_rollback_runs_every_command_but_migrate(upgrade, tmp_path):
+    upgrade("nothing", "--back", LAST_RELEASE)
+    entrypoint = (tmp_path / "Dockerfile.api").read_text().rpartition("\nENTRYPOINT ")[2].splitlines()[0]
+    (tmp_path / "image-processor").write_text('#!/bin/sh\nprintf "%s," "$@"')
+    (tmp_path / "image-processor").chmod(0o700)
+
+    def run(*command):
+        path = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+        return subprocess.check_output([*json.loads(entrypoint), *command], env=path, text=True)
+
+    assert run("keys", "add", "two words") == "keys,add,two words,"
+    assert run("migrate").startswith("Not migrating")
+
+
+@pytest.mark.parametrize("commit", [LAST_RELEASE_OF_1, "no-such-commit"])
+def test_a_rollback_refuses_a_commit_that_cannot_run_on_the_database(upgrade, commit):
+    status, commands = upgrade("nothing", "--back", commit)
+
+    assert (status, " build " in commands) == (1, False)
+
+
+@within_major_version
+@pytest.mark.parametrize("failing", ["build", "gateway --check"])
+def test_a_rollback_that_cannot_begin_changes_nothing(upgrade, tmp_path, failing):
+    status, commands = upgrade(failing, "--back", LAST_RELEASE)
+
+    assert (status, "--scale" in commands, images_in(tmp_path)) == (1, False, {"api": "old", "worker": "old"})
 
 
 @pytest.fixture

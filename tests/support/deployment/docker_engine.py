@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -43,12 +42,6 @@ def engine_is_running() -> bool:
     except OSError, subprocess.SubprocessError:
         return False
     return True
-
-
-def rollback_file() -> str:
-    """Returns the upgrade page's `rollback.yml`."""
-    section = (ROOT / "docs/operations/upgrading.md").read_text().partition("## Roll back")[2]
-    return str(re.findall(r"```yaml\n(.*?)```", section, re.S)[0])
 
 
 class ProductionStack:
