@@ -74,7 +74,6 @@ nav:
           - Your S3 bucket: guides/s3.md
           - Your PostgreSQL: guides/postgresql.md
           - operations/brokers.md
-          - operations/upgrading-from-2.0.md
           - operations/upgrading-from-1.md
   - Reference:
       - concepts.md
