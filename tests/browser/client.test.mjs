@@ -151,7 +151,8 @@ test("a refused file is allowed again", async () => {
   const listed = []
   for await (const hidden of service.hiddenFiles()) listed.push(hidden)
   const expected = { image_id: image.id, owner: image.owner, sha256: image.sha256, key: null, reason: null, binds_all: false }
-  assert.deepEqual(listed, [{ ...expected, created_at: listed[0].created_at }])
+  const forThisCaller = { filename: image.filename, may_lift: true, still_refused_by: null }
+  assert.deepEqual(listed, [{ ...expected, ...forThisCaller, created_at: listed[0].created_at }])
   await assert.rejects(service.hiddenFiles({ owner: "another" }).next(), { status: 403 })
   await service.allowFile(image)
   assert.ok((await service.hiddenFiles().next()).done)
