@@ -23,6 +23,7 @@ from common.errors.images import BlobNotFound as BlobNotFound
 from common.errors.images import CloudUnknown as CloudUnknown
 from common.errors.images import FileLost as FileLost
 from common.errors.images import FileWithheld as FileWithheld
+from common.errors.images import ImageChanged as ImageChanged
 from common.errors.images import ImageNotFound as ImageNotFound
 from common.errors.images import ImagePrivate as ImagePrivate
 from common.errors.images import ImageTrashed as ImageTrashed

@@ -14,6 +14,17 @@ class PreconditionFailed(ImageProcessorError):
     """A change was meant for another version of the image."""
 
 
+class ImageChanged(PreconditionFailed):
+    """The image no longer has the ETag that a change names."""
+
+    code = "stale-etag"
+
+    def __init__(
+        self, detail: str = "The image has changed since you read it. Read it again, and send its new ETag in If-Match."
+    ) -> None:
+        super().__init__(detail)
+
+
 class ImageNotFound(ImageProcessorError):
     """Unknown, or somebody else's."""
 

@@ -19,6 +19,7 @@ const BY_CODE = {
   "missing-rendition": "This size doesn't exist any more.",
   overloaded: "The service is busy. Try again in a moment.",
   "shows-hidden": "That would show something that this picture hides. Keep the step that hides it, and the steps before it.",
+  "stale-etag": "Somebody has changed this picture meanwhile. Look at it, and try again.",
   "trashed-image": "This picture is in the trash. Restore it first.",
   "unreadable-file": "The service can't read this picture's file. Tell its operator.",
 }
@@ -64,7 +65,6 @@ const BY_TYPE = {
   // For a ZIP, the service names the picture that has to be left out.
   "original-deleted": (_, path) =>
     path.endsWith("/archives") ? undefined : "The original of this picture, or of its watermark, was deleted. Use a size that it has, or upload the file again.",
-  "precondition-failed": () => "Somebody has changed this picture meanwhile. Look at it, and try again.",
   "private-image": () => "This picture is private, so only a private link shows it.",
   "rate-limited": ({ retryAfter }) => `That was too many requests in a short time. The service takes more in ${plural(retryAfter ?? 1, "second")}.`,
   "rendition-of-upload": () => "The first size stays with its picture, and so does a size whose upload has failed, until you choose Try again.",

@@ -71,7 +71,7 @@ def test_a_hidden_original_stays_an_earlier_version(page, stack):
 
     opened(page, stack, old).get_by_role("button", name="Restore this version").click()
 
-    expect(page.get_by_text("shows an area that was hidden")).to_be_visible()
+    expect(page.get_by_text("or an area was hidden in it")).to_be_visible()
     assert read(stack, new)["key"] == key
 
 

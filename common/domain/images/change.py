@@ -15,7 +15,7 @@ from common.domain.images.image import Image, Upload
 from common.domain.images.key_state import EarlierVersion
 from common.domain.images.label_checks import check_window, checked_metadata, compact
 from common.domain.images.window import Window
-from common.errors import PreconditionFailed
+from common.errors import ImageChanged, PreconditionFailed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,9 +87,7 @@ class Change:
         moved, an image that `overwrites` wouldn't get the key, or the image can't have that window.
         """
         if self.versions is not None and image.version not in self.versions:
-            raise PreconditionFailed(
-                "The image has changed since you read it. Read it again, and send its new ETag in If-Match."
-            )
+            raise ImageChanged
         if self.is_for_current and isinstance(image.key_state, EarlierVersion):
             raise PreconditionFailed("It is an earlier version now, and follows the picture that replaced it.")
         changed = image.relabelled(self.labels)
