@@ -8,6 +8,7 @@ import pytest
 from PIL import Image
 
 from common.config.settings import Settings
+from common.usecases.mark_store import MARKERS
 from tests.e2e.conftest import own_services
 from tests.support.files.pictures import photo_jpeg
 from tests.support.running.forked import ForkedStack
@@ -43,7 +44,8 @@ def stack(settings: Settings, tmp_path: Path, volume: Path) -> Iterator[Stack]:
 
 
 def files_in(volume: Path, bucket: str) -> list[Path]:
-    return [path for path in (volume / "blobs" / bucket).rglob("*") if path.is_file()]
+    """Leaves out the store's marker and the database's sign of life."""
+    return [path for path in (volume / "blobs" / bucket).rglob("*") if path.is_file() and path.parent.name != MARKERS]
 
 
 def test_what_one_program_stores_another_reads(stack: Stack, volume: Path) -> None:
@@ -59,5 +61,4 @@ def test_what_one_program_stores_another_reads(stack: Stack, volume: Path) -> No
     with Image.open(io.BytesIO(stack.http.get(f"/api/v1/images/{image_id}/content", headers=user).content)) as image:
         assert (image.mode, image.width) == ("L", 800)
     # and both are on the volume, where no unfinished file was left
-    # The original has the store's marker beside it.
-    assert [len(files_in(volume, bucket)) for bucket in ("raw-images", "processed-images", ".incoming")] == [2, 1, 0]
+    assert [len(files_in(volume, bucket)) for bucket in ("raw-images", "processed-images", ".incoming")] == [1, 1, 0]
