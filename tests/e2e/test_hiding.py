@@ -216,22 +216,25 @@ def upload_pdf(client, folder):
     return client.wait(client.upload(folder / "two.pdf", key=folder.name, replace=True, renditions=renditions)["id"])
 
 
-def test_a_pdf_is_replaced_by_a_picture_but_not_by_a_pdf_with_a_box(url, client, tmp_path):
+def test_a_pdf_is_replaced_by_a_tiff_of_its_pages_but_not_by_a_pdf_with_a_box(url, client, tmp_path):
     old = upload_pdf(client, tmp_path)
     (tmp_path / "boxed.pdf").write_bytes(pdf(page(""), page("0 0 50 50 re f")))
-    Image.new("RGB", (40, 30)).save(tmp_path / "other.png")
+    for name in ("black", "gray"):
+        edited = Image.new("RGB", (40, 30), name)
+        edited.save(tmp_path / f"{name}.tif", save_all=True, append_images=[edited])
 
     code, _, errors = hide(url, old, f"--file={tmp_path}/boxed.pdf")
     assert (code, "under a drawn box" in errors, next(client.images())) == (1, True, old)
 
-    code, output, errors = hide(url, old, CORNER)
+    code, _, errors = hide(url, old, CORNER)
+    assert (code, "with all 2 pages" in errors, next(client.images())) == (1, True, old)
+
+    code, _, errors = hide(url, old, f"--file={tmp_path}/black.tif")
 
     assert code == 0, errors
-    assert ("2 pages" in output, "rendition back" in output) == (True, True)
     [new] = client.images(key=old["key"])
-    assert set(new["renditions"]) == {"front"}
-    assert "other STEPS or another file" in hide(url, old, f"--file={tmp_path}/other.png").stderr
-    assert "other STEPS or another file" in hide(url, old, AREA).stderr
+    assert (new["pages"], set(new["renditions"])) == (2, {"front", "back"})
+    assert "other STEPS or another file" in hide(url, old, f"--file={tmp_path}/gray.tif").stderr
 
 
 def test_nothing_is_trashed_after_a_refused_upload(url, client, tmp_path):
