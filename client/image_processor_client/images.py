@@ -125,6 +125,7 @@ class Images:
         """Deletes an image's original for good, and keeps the image with its finished pictures and their links.
 
         Raises Refused (`original-needed`) unless it has a rendition, all are completed, and it is no watermark in use.
+        A document needs a rendition of each page.
         Afterwards, whatever needs the original raises Refused (`original-deleted`).
         """
         return cast(Image, await self._service.request_json("DELETE", image_path(image_id, "original")))

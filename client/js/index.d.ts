@@ -372,6 +372,7 @@ export class Client {
   /**
    * Deletes the original for good, and keeps the image with its finished pictures and their links.
    * Throws Refused (`original-needed`) unless it has a rendition, all are completed, and it is no watermark in use.
+   * A document needs a rendition of each page.
    */
   deleteOriginal(image: Id): Promise<Image>
   /**

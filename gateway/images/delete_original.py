@@ -18,6 +18,14 @@ _REFUSALS = {
     Obstacle.NO_RENDITION: "This image has no named rendition, so nothing would be left. Make one with PUT first.",
     Obstacle.UNFINISHED: "A picture of this image is still being made. Try again when it is finished.",
     Obstacle.FAILED: "A rendition of this image has failed. Retry it or delete it first.",
+    Obstacle.UNCOUNTED_PAGES: (
+        "This TIFF's pages aren't counted yet, so some could be lost. "
+        "Ask the operator to run `image-processor read-embedded`, and try again."
+    ),
+    Obstacle.MISSING_PAGES: (
+        "A page of this document has no rendition, so it would be lost. "
+        "Add a rendition with page:all first, or delete the whole image."
+    ),
     Obstacle.WATERMARK: "This image is the watermark of a picture or a source, which needs its original.",
     Obstacle.RESULT_LOST: "A picture of this image is lost. Fetch its renditions first, which makes it again.",
 }
