@@ -1,20 +1,24 @@
-"""examples/ocr beside `serve`, with a stand-in for Tesseract."""
+"""The code of docs/guides/documents.md and examples/ocr beside `serve`, with a stand-in for Tesseract."""
 
 import hashlib
 import os
+import re
 import signal
 import subprocess
 import sys
 from pathlib import Path
 
+import httpx
 import pytest
 
 from image_processor_client import ApiKey, Client
 from tests.support.files.pdf_files import page, pdf
+from tests.support.files.tiff_documents import THREE_PAGES
 from tests.support.polling import wait_until
 from tests.support.running.forked import ForkedServer
 
 PROGRAM = Path(__file__).parents[2] / "examples/ocr/read_documents.py"
+GUIDE = Path(__file__).parents[2] / "docs/guides/documents.md"
 # A picture's "text" is its hash. The third call kills the program that made it.
 TESSERACT = """#!/bin/sh
 echo >> calls
@@ -87,3 +91,22 @@ def test_the_consumer_loses_no_page_when_it_is_killed_within_a_document(server, 
         }
     assert {path: path.read_text().split()[0] for path in texts.glob("*/*")} == expected
     assert (tmp_path / "calls").read_text().count("\n") == len(expected) + 1, "a finished page was read again"
+
+
+def test_the_guides_documents_are_private_and_their_pages_outlast_the_original(server, tmp_path, monkeypatch):
+    code = "\n".join(re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.DOTALL))
+    (tmp_path / "fax.tif").write_bytes(THREE_PAGES)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("IMAGE_PROCESSOR_KEY", server.token("intake"))
+    guide = {}
+    exec(code.replace("http://localhost:3000", server.url), guide)  # noqa: S102 - the manual's own code
+    assert guide["image"]["private"]
+
+    with Client(server.url, ApiKey(server.token("intake"))) as service:
+        document = pdf(page(size=(100, 150)), page(size=(110, 150)))
+        image_id = httpx.post(guide["upload_url"](service), files={"image": document}, timeout=60).json()["id"]
+        assert service.wait(image_id)["private"]
+        service.delete_original(image_id)
+
+        shown = [httpx.get(url, timeout=60).content for url in guide["page_urls"](service, image_id)]
+        assert shown == [service.download(image_id, name) for name in ("ocr-1", "ocr-2")]
