@@ -284,7 +284,7 @@ CREATE TABLE images (
     camera text,
     latitude double precision,
     longitude double precision,
-    read_thoroughness smallint,
+    read_thoroughness integer,
     CONSTRAINT images_pkey PRIMARY KEY (id),
     CONSTRAINT images_priority CHECK (priority = ANY (ARRAY['high'::text, 'normal'::text, 'low'::text])),
     CONSTRAINT images_private_never_opens CHECK (private IS NOT TRUE OR public_from IS NOT NULL AND public_from = '9999-01-01 00:00:00+00'::timestamp with time zone),

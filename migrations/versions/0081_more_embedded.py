@@ -18,7 +18,7 @@ _COLUMNS: tuple[tuple[str, sa.types.TypeEngine[Any]], ...] = (
     ("camera", sa.Text()),
     ("latitude", sa.Double()),
     ("longitude", sa.Double()),
-    ("read_thoroughness", sa.SmallInteger()),
+    ("read_thoroughness", sa.Integer()),
 )
 
 

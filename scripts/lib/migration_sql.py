@@ -16,7 +16,7 @@ FIRST_ONLINE_REVISION = "0020"
 # The upgrade to a major version stops all programs first, so its revisions may drop columns and defaults.
 MAJOR_STEP_REVISIONS = {"0059", "0060"}
 # These drop their triggers' functions, which no program calls, and create them again in the same transaction.
-TRIGGER_REVISIONS = {"0071"}
+TRIGGER_REVISIONS = {"0071", "0082"}
 # These rewrite whole tables while no program runs, and need a connection to do so.
 UNLINTED_REVISIONS = {"0061"}
 

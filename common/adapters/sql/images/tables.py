@@ -113,7 +113,7 @@ class ImageRow(SQLModel, table=True):
     latitude: float | None = Field(sa_type=Double)
     longitude: float | None = Field(sa_type=Double)
     taken_at: str | None = Field(sa_type=Text)
-    read_thoroughness: int | None = Field(sa_type=SmallInteger)
+    read_thoroughness: int | None
     read_due_at: datetime | None = Field(sa_type=UtcDateTime)
 
     # A copy of a source's file. With `by_source`, it counts for no quota. A retired copy has no validator.
