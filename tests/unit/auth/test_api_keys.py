@@ -99,8 +99,8 @@ async def test_a_reader_gets_403_from_every_route_that_is_not_for_readers(token_
                     method, path, headers=reader | {"Accept": "application/json, */*;q=0.5"}
                 )
                 is_allowed = method in ("GET", "HEAD") and route.path in FOR_READERS
-                # A reader may ask for a ZIP, but this request has no body.
-                refusal = 415 if route.path == "/api/v1/archives" else 403
+                # A reader may ask for a ZIP or for a path's image, but this request has no body and no key.
+                refusal = {"/api/v1/archives": 415, "/api/v1/paths": 422}.get(route.path, 403)
                 assert response.status_code == (200 if is_allowed else refusal), (method, route.path)
                 served |= {route.path} if is_allowed else set()
 
