@@ -276,6 +276,7 @@ class AuditEntry(TypedDict):
     request_id: str | None
     actor_name: str | None
     account_name: str | None
+    by_earlier_name: bool
 
 
 class Account(TypedDict):
