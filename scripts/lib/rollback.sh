@@ -31,7 +31,8 @@ build_commit() (
     export BUILD_CONTEXT
     trap 'rm -rf "$BUILD_CONTEXT"' EXIT
     umask 022
-    git archive --end-of-options "$1" | tar -x -C "$BUILD_CONTEXT"
+    # With a checkout's usual modes, the earlier build's layers are used again.
+    git -c tar.umask=022 archive --end-of-options "$1" | tar -x -C "$BUILD_CONTEXT"
     echo "$WITHOUT_MIGRATE" >> "$BUILD_CONTEXT/Dockerfile.api"
     # The plain images come first, because those with a plugin are built on them.
     COMPOSE_FILE=docker-compose.prod.yml compose build gateway worker
