@@ -94,6 +94,7 @@ class Kind:
 BAD_REQUEST = Kind(400, "bad-request", "Bad request")
 VALIDATION = Kind(422, "validation", "Invalid parameter")
 NOT_FOUND = Kind(404, "not-found", "Not found")
+PRECONDITION_FAILED = Kind(412, "precondition-failed", "Precondition failed")
 QUOTA_EXCEEDED = Kind(409, "quota-exceeded", "Quota exceeded")
 UNAVAILABLE = Kind(503, "unavailable", "Temporarily unavailable")
 INTERNAL = Kind(500, "internal", "Internal error")
@@ -146,7 +147,8 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.FileHidden: Kind(409, "hidden-file", "Hidden file"),
     errors.KeyTaken: Kind(409, "key-taken", "Key taken"),
     errors.WouldUncover: Kind(409, "would-uncover", "Would uncover"),
-    errors.PreconditionFailed: Kind(412, "precondition-failed", "Precondition failed"),
+    errors.PreconditionFailed: PRECONDITION_FAILED,
+    errors.ImageChanged: PRECONDITION_FAILED,
     errors.IdempotencyMismatch: Kind(409, "idempotency-mismatch", "Idempotency key used already"),
     errors.QuotaExceeded: QUOTA_EXCEEDED,
     errors.TooManyTickets: QUOTA_EXCEEDED,
