@@ -20,6 +20,8 @@ FORM = "multipart/form-data"
 EXAMPLE_SOURCE = {"example": {"origin": "http://127.0.0.1:9/example/", "public": True, "owner": "alice"}}
 # Their sender names the image, and means to end it.
 ENDS_THE_IMAGE = {"delete_image", "take_image_down"}
+# The required parameters that the sender has to type.
+TYPED_PARAMETERS = {"key": "example/shoes/red.jpg"}
 
 
 class Example(NamedTuple):
@@ -41,7 +43,8 @@ def query_of(operation, schemas):
     for parameter in operation.get("parameters", ()):
         value = prefilled(parameter)
         if parameter["in"] == "query" and parameter.get("required") and value is None:
-            value = schemas[parameter["schema"]["$ref"].rpartition("/")[2]]["enum"][0]
+            typed = TYPED_PARAMETERS.get(parameter["name"])
+            value = typed or schemas[parameter["schema"]["$ref"].rpartition("/")[2]]["enum"][0]
         if value is not None:
             assert parameter["in"] == "query", f"This test doesn't send {parameter['name']} yet."
             query[parameter["name"]] = value
