@@ -29,7 +29,7 @@ def standard_name(name: str) -> str:
 
 
 def refuse_unread_protections(names: Iterable[str], read: Collection[str]) -> None:
-    """Raises InvalidParameter for a name that asks for a protection, unless it is among those that are `read`."""
+    """Checks that each name which asks for a protection is among those that are `read`. Raises InvalidParameter."""
     for name in names:
         if name not in read and _PROTECTING.fullmatch(_letters(name)):
             known = ", ".join(each for each in read if _PROTECTING.fullmatch(_letters(each)))

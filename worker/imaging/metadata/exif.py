@@ -33,7 +33,7 @@ def as_tiff(exif: bytes) -> FileBytes:
 
 
 def in_exif(exif: bytes) -> dict[Source, Texts]:
-    """Raises UnsupportedMedia."""
+    """Returns the texts of an EXIF block, with Windows' tags apart. Raises UnsupportedMedia."""
     tiff = as_tiff(exif)
     directory = Directory(tiff)
     texts = {field: [_text(directory, tag)] for tag, field in _FIELDS.items() if tag in directory}

@@ -23,14 +23,14 @@ _DECIMALS = 6
 
 
 def position_in_exif(exif: bytes) -> Position | None:
-    """Raises UnsupportedMedia."""
+    """Returns the coordinates in an EXIF block, if it has any. Raises UnsupportedMedia."""
     tiff = as_tiff(exif)
     gps = Directory(tiff, Directory(tiff).number(GPS_DIRECTORY))
     return _position(_of_exif(gps, _LATITUDE), _of_exif(gps, _LONGITUDE))
 
 
 def position_in_xmp(xmp: bytes) -> Position | None:
-    """Raises what `Packet` does."""
+    """Returns the coordinates in an XMP block, if it has any. Raises what `Packet` does."""
     packet = Packet(xmp)
     return _position(_of_xmp(packet, "GPSLatitude"), _of_xmp(packet, "GPSLongitude"))
 

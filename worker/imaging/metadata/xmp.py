@@ -105,7 +105,7 @@ class Packet:
     """The properties of the picture itself."""
 
     def __init__(self, xmp: bytes) -> None:
-        """Raises ElementTree.ParseError, and what `_xml_of` does."""
+        """Parses an XMP block. Raises ElementTree.ParseError, and what `_xml_of` does."""
         # A byte that was left out could join its neighbours to markup that `_xml_of` hasn't seen.
         text = text_of(_xml_of(xmp), errors="replace")
         root = ElementTree.fromstring(text)  # noqa: S314 - without a DOCTYPE, there are no entities
@@ -124,7 +124,7 @@ class Packet:
 
 
 def in_xmp(xmp: bytes) -> Texts:
-    """Raises what `Packet` does."""
+    """Returns the texts of an XMP block, by their field. Raises what `Packet` does."""
     packet = Packet(xmp)
     texts: Texts = {}
     for field, names in _PROPERTIES.items():
