@@ -55,7 +55,7 @@ class FormFields:
     `is_ignored` says which other fields are dropped instead of refused. `takes_any_file`: the file may be in any field,
     and text in the file's fields is dropped; see `_rank`. `if_too_large`: the advice for a file over the limit.
     `send_to`: the route that this advice names. `limits`: what a field may hold, where that is less than a form takes.
-    It is checked later, but a refusal here names it.
+    It is checked later, but a refusal here names it. `read_name` returns a field's name for its spelling in the form.
     """
 
     file: tuple[str, ...]
@@ -65,6 +65,7 @@ class FormFields:
     if_too_large: str = SEND_SMALLER
     send_to: str | None = None
     limits: Mapping[str, str] = field(default_factory=dict)
+    read_name: Callable[[str], str] = str
 
     def too_large(self, max_file_bytes: int) -> TooLarge:
         return too_large(self.file[0], max_file_bytes, self.if_too_large, self.send_to)
@@ -225,7 +226,7 @@ class _FormReader:
         )
 
     def _begin(self, segment: MultipartSegment) -> None:
-        name = header_text(segment.name or "")
+        name = self._fields.read_name(header_text(segment.name or ""))
         self._is_dropped = False
         if name != list_name(name) and self._fields.texts.get(list_name(name), 0) > 1:
             name = list_name(name)

@@ -16,6 +16,10 @@ _CLOSING_BY_LETTERS = {name.replace("_", ""): name for name in CLOSING_FIELDS}
 _PROTECTING = re.compile(
     r".*(public(from|form(?!at)|until)|embargo).*"
     r"|public(to|till|after|since|start|end)(date|time)?"
+    r"|(un)?publish(at|on|from|after|until)"
+    r"|(visible|hidden|show|hide)(from|until)"
+    r"|expires(at|on)?"
+    r"|processing"  # steps may hide an area
     r"|(is|make|keep)?private(yesno|yn)?"
     r"|(is)?(on|legal)?(hold|held)"
     r"|(is)?redact(ed|faces|areas?)?"

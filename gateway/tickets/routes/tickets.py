@@ -16,7 +16,7 @@ from common.domain.accounts.payer import Payer
 from common.domain.accounts.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.image import Image
-from common.domain.images.protecting_fields import CLOSING_FIELDS
+from common.domain.images.protecting_fields import CLOSING_FIELDS, standard_name
 from common.domain.steps.arguments import MAX_SIDE
 from common.errors import ImageNotFound, Unavailable
 from common.formats import opt_ins_of
@@ -45,6 +45,7 @@ _ONLY_THE_FILE = FormFields(
     texts=dict.fromkeys(CLOSING_FIELDS, 1),  # read only to be refused
     is_ignored=lambda _: True,
     takes_any_file=True,
+    read_name=standard_name,
 )
 _ISSUER_SETS_WINDOW = f"Only the ticket's issuer sets a window or `private`, in POST {TICKETS}"
 _FORM = {"type": "object", "properties": {"image": {"type": "string", "format": "binary"}}, "required": ["image"]}

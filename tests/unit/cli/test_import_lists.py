@@ -345,6 +345,11 @@ def test_a_list_sets_the_window(read, header, row, options):
         "Public from (UTC)",
         "publicTo",
         "public_form",
+        "publish_at",
+        "Unpublish on",
+        "visibleUntil",
+        "expires",
+        "processing",
     ],
 )
 @pytest.mark.parametrize(("header", "row"), [("url", B), ("Handle,Image Src", f"mug,{B}")])
@@ -354,7 +359,7 @@ def test_a_protection_that_a_list_cannot_set_refuses_it(read, header, row, name)
 
 
 def test_names_that_only_resemble_a_protection_are_metadata(read):
-    [entry] = read(f"url,Copyright holder,Private note,Redaction team,Publication\n{B},a,b,c,d\n")
+    [entry] = read(f"url,Copyright holder,Private note,Redaction team,Published at\n{B},a,b,c,d\n")
 
     assert len(entry.metadata) == 4
 

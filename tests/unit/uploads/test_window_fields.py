@@ -117,7 +117,9 @@ async def test_only_a_tickets_issuer_sets_the_window():
     async with running() as world:
         url = (await post(world, "tickets", {"processing": "none", "public_from": START})).json()["url"]
 
-        for sent in ({"data": {"public_until": START}}, {"params": {"public_until": START}}):
+        for sent in (
+            {place: {name: START}} for place in ("data", "params") for name in ("public_until", "publicUntil")
+        ):
             field, message = refusal(await world.http.post(url, files=FILE, **sent))
             assert field == "public_until"
             assert "issuer" in message
