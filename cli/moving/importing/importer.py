@@ -25,7 +25,7 @@ from cli.moving.importing.storing.stored_images import Candidate, StoredImages
 from cli.moving.importing.storing.trash import Trash
 from cli.moving.importing.storing.upload_file import Stored, SuccessStatus, Uploader
 from cli.moving.importing.storing.upload_results import ResultsUploader
-from cli.moving.importing.storing.windows import window_warning
+from cli.moving.importing.storing.windows import narrow_window
 from cli.moving.push.send_files import FATAL_STATUSES, UPLOADS_AT_ONCE, WAIT_SECONDS
 from common.errors import InvalidParameter
 from image_processor_client import AsyncClient, Image, LinkedImage, NotFinished, ProcessingFailed, Refused
@@ -148,7 +148,8 @@ class Importer:
             )
         warning = store_warning or _warning_for(status, entry, old, label_message)
         if status in ("there already", "restored"):
-            warning = f"{warning} {window_warning(entry, image)}".strip()
+            image, window_message = await narrow_window(self._client, entry, image)
+            warning = f"{warning} {window_message}".strip()
         warning = f"{warning} {privacy_message}".strip()
 
         if image["status"] != "completed":

@@ -3,7 +3,7 @@
 import hashlib
 import json
 from collections import Counter
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 from uuid import UUID
 
 import pytest
@@ -14,6 +14,7 @@ from cli.moving.importing.importer import Importer
 from cli.moving.importing.lists.columns import ListOptions
 from cli.moving.importing.options import ImportOptions
 from cli.moving.importing.sources.inputs import open_source
+from cli.moving.importing.sources.url_source import UrlList
 from cli.moving.importing.storing.fingerprints import Fingerprints
 from image_processor_client import AsyncClient
 from tests.support.api.gateway import PICTURE
@@ -200,6 +201,27 @@ async def test_the_upload_has_the_window_and_a_later_one_stays(client, run, expo
     assert (imported["public_from"][:4], imported["public_until"][:4]) == ("2090", "2091")
     assert (again.status, "window" in again.warning) == ("there already", True)
     assert (await client.get(first.image_id))["public_until"][:4] == "2095"
+
+
+async def test_a_later_list_narrows_the_window_and_never_widens_it(world, client, run, tmp_path, monkeypatch):
+    (picture := tmp_path / "a.jpg").write_bytes(PICTURE)
+    monkeypatch.setattr(UrlList, "fetch", AsyncMock(return_value=picture))
+    monkeypatch.setattr(UrlList, "fingerprint", AsyncMock(return_value=""))
+    listed = tmp_path / "list.csv"
+    seen = []
+    for window in (",", "2090-01-01T00:00:00Z,", "2089-01-01T00:00:00Z,2091-01-01T00:00:00Z", ","):
+        listed.write_text(f"url,public_from,public_until\nhttp://localhost/a.jpg,{window}\n")
+        async with open_source(world.settings, str(listed), (), ListOptions()) as source:
+            [outcome], _ = await run(source)
+        image = await client.get(outcome.image_id)
+        seen.append((outcome.status, *(image[edge] and image[edge][:4] for edge in ("public_from", "public_until"))))
+
+    assert seen == [
+        ("imported", None, None),
+        ("there already", "2090", None),
+        ("there already", "2090", "2091"),
+        ("there already", "2090", "2091"),
+    ]
 
 
 @pytest.mark.parametrize(

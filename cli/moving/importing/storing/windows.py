@@ -1,4 +1,4 @@
-"""Reads the window of a listed picture, and compares an entry's window with that of a stored image."""
+"""Reads the window of a listed picture, and gives an entry's window to a stored image."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -7,7 +7,7 @@ from cli.moving.importing.entry import Entry
 from common.domain.images.label_checks import checked_window
 from common.domain.images.window import Window
 from common.errors import InvalidParameter
-from image_processor_client import Image
+from image_processor_client import AsyncClient, Image
 
 WINDOW_COLUMNS = ("public_from", "public_until")
 
@@ -22,7 +22,7 @@ def with_listed_window(entry: Entry, line: int, cells: Mapping[str, object]) -> 
 
 
 def narrower_edges(entry: Entry, old: Image) -> Window:
-    """Returns the edges that a replacement must send to be public only within both windows. It inherits the others."""
+    """Returns the entry's edges that make the image, or its replacement, public only within both windows."""
     stored = _window_of(old)
     start, end = entry.window
     starts_later = start and (stored.public_from is None or start > stored.public_from)
@@ -30,11 +30,19 @@ def narrower_edges(entry: Entry, old: Image) -> Window:
     return Window(start if starts_later else None, end if ends_sooner else None)
 
 
-def window_warning(entry: Entry, image: Image) -> str:
-    """Returns a message if a stored image lacks the entry's window. Its owner may have changed that on purpose."""
+async def narrow_window(client: AsyncClient, entry: Entry, image: Image) -> tuple[Image, str]:
+    """Looks after an image that was there already, and returns it with a message.
+
+    A list may have got its embargo after the first run, so it narrows the window. An export only tells how the image
+    once was, and its owner may have published it since.
+    """
     if not entry.window.has_edges or entry.window == _window_of(image):
-        return ""
-    return f"The image {image['id']} has another window, and keeps it. Change it on the web page if it is wrong."
+        return image, ""
+    start, end = edges = narrower_edges(entry, image)
+    if entry.is_exported or not edges.has_edges:
+        advice = "Change it on the web page if it is wrong."
+        return image, f"The image {image['id']} has another window, and keeps it. {advice}"
+    return await client.update(image["id"], public_from=start or ..., public_until=end or ...), "narrowed its window"
 
 
 def _window_of(image: Image) -> Window:
