@@ -37,11 +37,18 @@ def claimed_database(url):
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 continue
+            if _has_clients(url, number):  # the programs of a run that was killed
+                continue
             with Redis.from_url(own := parts._replace(path=f"/{number}").geturl()) as database:
                 database.flushdb()
             yield own
             return
     pytest.fail(f"All {count} databases of Redis are in use. Start it with more, as in `--databases 64`.")
+
+
+def _has_clients(url, number):
+    with Redis.from_url(url) as server:
+        return any(int(client["db"]) == number for client in server.client_list())
 
 
 @cache
