@@ -257,7 +257,7 @@ def test_accept_asks_about_every_file_that_may_hold_more(server, service, decide
     files = {
         "2 frames": picture("blue", "red", kind="GIF"),
         "video": video(),
-        "image/tiff": picture("blue", "red", kind="TIFF"),
+        "2 pages": picture("blue", "red", kind="TIFF"),
     }
     for warning, content in files.items():
         image_id = upload(service, content)
