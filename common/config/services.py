@@ -84,7 +84,7 @@ class DatabaseSettings(BaseModel, title="Database", defer_build=True):
     )
     redis_url: Annotated[SecretStr, with_scheme("redis")] = Field(
         SecretStr("redis://localhost:6379/0"),
-        description="redis:// or rediss://; with Sentinel, "
+        description="a database that no other installation uses: redis:// or rediss://; with Sentinel, "
         "redis+sentinel://USER:PASSWORD@HOST:PORT,HOST:PORT/NAME/DATABASE or rediss+sentinel://, and the parameters "
         "sentinel_username and sentinel_password if the sentinels need them",
     )
