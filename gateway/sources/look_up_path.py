@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from common.domain.accounts.payer import Payer
+from common.domain.sources.path_state import PathState
 from common.domain.sources.source import NO_PICTURE, SourcePath
 from common.domain.visibility.shown_copies import belongs_at_path, is_purged
 from common.domain.visibility.viewers import Viewed
@@ -66,16 +67,10 @@ class PathLookups:
     async def read(self, path: SourcePath, payer: Payer) -> Candidate:
         """Reads the path's state from the database, and updates the path's record.
 
-        A path with a query or a special spelling has a copy under a key of its own, unless the plain path's state binds
-        all spellings. Raises ImageNotFound if a takedown has blocked the path.
+        Raises ImageNotFound if a takedown has blocked the path.
         """
-        owner = path.source.owner
         async with self._limits.reads.slot(payer):
-            state = await self._ports.paths.look_up(owner, path.plain.key)
-            if not (path.is_plain or state.binds_all_spellings):
-                state = await self._ports.paths.look_up(owner, path.key)
-            elif state.holder and state.holder.is_copy:
-                path = path.plain  # a copy is revalidated at its own path
+            path, state = await self._deciding_state(path)
         if state.is_blocked:
             self._records.set_image(path, None)
             raise ImageNotFound(NO_PICTURE)
@@ -118,6 +113,19 @@ class PathLookups:
                 return Lookup([*candidates, Candidate(path, upload, self._database_time())], resolved.remembering)
             candidates.append(await self.read(path, visitor.payer))
         return Lookup(candidates, resolved.remembering)
+
+    async def _deciding_state(self, path: SourcePath) -> tuple[SourcePath, PathState]:
+        """Returns the state that counts for a path, and the path at which its copy is fetched.
+
+        A path with a query or a special spelling has a copy under a key of its own, unless the state of a usual
+        spelling binds them all.
+        """
+        states = {}
+        for spelling in dict.fromkeys((*path.usual_spellings, path)):
+            state = states[spelling] = await self._ports.paths.look_up(path.source.owner, spelling.key)
+            if state.binds_all_spellings:
+                return (spelling if state.holder and state.holder.is_copy else path), state
+        return path, states[path]
 
     def _cached_image(self, path: SourcePath, version: str) -> Viewed | None:
         """Returns the path's image from memory, if neither the database nor the origin must be asked."""

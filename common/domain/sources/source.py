@@ -200,6 +200,13 @@ class SourcePath(NamedTuple):
         return SourcePath(self.source, self.path)
 
     @property
+    def usual_spellings(self) -> tuple[SourcePath, ...]:
+        """The plain path, and then the one with `+` as people write it, if the file's name has that sign."""
+        if "+" not in self.path:
+            return (self.plain,)
+        return self.plain, SourcePath(self.source, self.path, quote(self.path, safe="/+"))
+
+    @property
     def target(self) -> str:
         """The percent-encoded path and query to request from the origin. Empty for a plain path."""
         if not self.query:

@@ -99,6 +99,17 @@ async def test_a_copy_hides_its_area_after_a_revalidation_and_in_every_spelling(
         assert len(await images(world)) == 1
 
 
+async def test_a_copy_with_a_plus_sign_hides_its_area_in_every_spelling():
+    async with shop() as world:
+        world.origin.files["a+b.jpg"] = FILE
+        await shown(world, "/s/shop/a+b.jpg")
+        (copy,) = await images(world)
+        await add_name(world, copy["id"], AREA)
+        for path in ("a+b.jpg", "a%2Bb.jpg", "/a%2Bb.jpg"):
+            assert (await steps_at(world, f"/s/shop/{path}?w=20")).startswith(f"{AREA}|")
+        assert len(await images(world)) == 1
+
+
 async def test_a_changed_file_is_withheld_while_the_old_copy_hides_something():
     async with shop(max_age=0) as world:
         copy = await covered_copy(world)
