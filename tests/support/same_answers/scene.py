@@ -91,4 +91,5 @@ class Scene:
             *self.read("images", limit=100, order="oldest", trashed=True)["items"],
         ]
         self.read("usage")
+        self.service.wait_for_events()
         self._last_event = self.read("events", after=self._last_event, types=EVENT_TYPES)["next"]

@@ -13,7 +13,7 @@ from cli.access.keys.add_api_key import add_api_key
 from common.domain.accounts.principal import Role
 from tests.support.polling import wait_until
 from tests.support.running.stack import OneServer
-from tests.support.servers.databases import opened, sqlite_database
+from tests.support.servers.databases import opened, sqlite_database, wait_for_open_transactions
 from tests.support.servers.sockets import free_port
 
 THIS_CODE = Path(__file__).parents[3]
@@ -40,6 +40,7 @@ class Service(OneServer):
         (self.origin / "readme.txt").write_text("An empty folder would count as unavailable.")
         (folder / "data").mkdir()
         sqlite_url = sqlite_database(folder / "data")
+        self._postgres_url = postgres_url
         self._database_url = postgres_url or sqlite_url
         source = {"origin": str(self.origin), "public": True, "key_prefix": "shop/", "new_per_minute": 1_000_000}
         self._orders_port = free_port()
@@ -75,6 +76,10 @@ class Service(OneServer):
         answer = self._orders.readline()
         assert answer, f"the worker failed to {order}:\n{self.log()[-4000:]}"
         return int(answer) > 0
+
+    def wait_for_events(self) -> None:
+        if self._postgres_url:
+            asyncio.run(wait_for_open_transactions(self._postgres_url))
 
     def token(self, user: str = "user") -> str:
         if user not in self._keys:

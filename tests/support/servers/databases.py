@@ -85,6 +85,18 @@ async def execute(url: str, statement: str) -> None:
         await connection.close()
 
 
+async def wait_for_open_transactions(url: str) -> None:
+    """An event is listed once all earlier transactions on the server have ended, also those of other tests."""
+    connection = await asyncpg.connect(url)
+    try:
+        latest = await connection.fetchval("SELECT pg_snapshot_xmax(pg_current_snapshot())")
+        async with asyncio.timeout(AMPLE_SECONDS):
+            while await connection.fetchval("SELECT pg_snapshot_xmin(pg_current_snapshot())") < latest:
+                await asyncio.sleep(0.05)
+    finally:
+        await connection.close()
+
+
 @asynccontextmanager
 async def opened(url: str, pool_size: int = 2, time_limit_seconds: float = AMPLE_SECONDS) -> AsyncIterator[SqlStores]:
     store = SqlStores(url, pool_size, time_limit_seconds)
