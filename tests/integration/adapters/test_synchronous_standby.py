@@ -146,7 +146,7 @@ async def test_repeated_revocation_is_not_told_that_the_key_is_gone(site):
 
     def revoke(seconds):
         @asynccontextmanager
-        async def open_ports(_):
+        async def open_ports(_settings, **_options):
             async with opened(site.url, 1, seconds) as store:
                 yield replace(site.ports, **store.ports)
 

@@ -298,10 +298,14 @@ async def test_every_changing_route_is_recorded_or_exempt(tmp_path, entries):
     assert changing - site.recorded == EXEMPT
 
 
-async def test_zero_days_records_nothing(tmp_path, entries, monkeypatch):
-    monkeypatch.setenv("AUDIT_DAYS", "0")
+@pytest.mark.parametrize(("days", "count"), [("0", 0), ("1", 1)])
+async def test_zero_days_records_nothing(tmp_path, entries, monkeypatch, days, count):
+    monkeypatch.setenv("AUDIT_DAYS", days)
     async with site_in(tmp_path, entries) as site:
-        assert await site.send("DELETE", f"{IMAGES}/{await site.image()}") == []
+        await site.send("DELETE", f"{IMAGES}/{await site.image()}")
+
+        await site.send("GET", "/api/v1/audit", ADMIN)
+        assert len(site.body["items"]) == count
 
 
 async def test_deletion_is_recorded_if_the_request_fails_afterwards(site, monkeypatch):

@@ -207,10 +207,10 @@ def test_backup_of_many_copies_needs_no_temporary_file(data):
     data.add_lost_copy(b"copy")
     with closing(sqlite3.connect(data.path / "images.db")) as database:
         # Without indexes and triggers, the rows are quick to make.
-        database.executescript("""
+        others = database.execute("SELECT group_concat(name) FROM pragma_table_info('images') WHERE name != 'id'")
+        database.executescript(f"""
             CREATE TABLE many AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 70000)
-                SELECT printf('%032x', i) AS id, deleted, size_bytes, '' AS sha256, content_type, copy_checked_at,
-                    names, tags, metadata_json, focus_x, focus_y, by_source, public_from, public_until FROM images, n;
+                SELECT printf('%032x', i) AS id, {others.fetchall()[0][0]} FROM images, n;
             DROP TABLE images;
             CREATE TABLE images AS SELECT * FROM many;
         """)
