@@ -213,7 +213,7 @@ def test_backup_of_many_copies_needs_no_temporary_file(data):
                 SELECT printf('%032x', i) AS id, {others.fetchall()[0][0]} FROM images, n;
             DROP TABLE images;
             CREATE TABLE images AS SELECT * FROM many;
-        """)
+        """)  # noqa: S608 - no input
 
     with (
         open_snapshot(data.path / "images.db", is_checked=True) as snapshot,

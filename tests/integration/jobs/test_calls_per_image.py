@@ -216,7 +216,7 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
             await asyncio.gather(consuming, serving)
 
 
-async def test_the_straight_path_is_four_statements_three_requests_one_message_and_three_commands(
+async def test_the_straight_path_is_four_statements_three_requests_one_message_and_one_command(
     system: System, monkeypatch
 ) -> None:
     # given that everybody is connected, and that no upload follows another within a moment
@@ -234,7 +234,7 @@ async def test_the_straight_path_is_four_statements_three_requests_one_message_a
         assert system.calls("postgres") == {"statement": 4}
         assert system.calls("minio") == {"PUT": 2, "GET": 1}
         assert system.calls("rabbitmq") == {"publish": 1, "ack": 1}
-        assert system.calls("redis") == {"EVALSHA": 2, "PUBLISH": 1}
+        assert system.calls("redis") == {"EVALSHA": 1}
         assert await system.status(image_id) == "completed"
 
 
