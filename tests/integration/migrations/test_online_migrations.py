@@ -235,4 +235,4 @@ async def test_a_key_that_changes_while_it_is_copied_has_only_its_new_folders(ur
         ("new/", 60),
     ]
     progress = [(each["done"], each["total"]) for each in logs if each["event"] == "migration is going through rows"]
-    assert progress == [(20, 30), (30, 30)] * 3  # keys, texts, and then sources' sizes
+    assert progress == [(20, 30), (30, 30)] * 4  # keys, texts, sources' sizes, and the texts' search forms
