@@ -242,7 +242,9 @@ def with_a_bucket(folder: Path, minio: Server, environment: dict[str, str]) -> I
     with Proxy(minio.port) as proxy:
         storage = {"STORAGE_TYPE": "s3", "MINIO_ENDPOINT": f"127.0.0.1:{proxy.port}", "S3_BUCKET_NAME": bucket}
         with serving(
-            folder, environment | storage, lambda: len([*store.list_objects(bucket, recursive=True)])
+            folder,
+            environment | storage,
+            lambda: [each.object_name for each in store.list_objects(bucket, recursive=True)],
         ) as one_process:
             yield one_process, proxy
 

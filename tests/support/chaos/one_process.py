@@ -12,6 +12,7 @@ from pathlib import Path
 import httpx
 from PIL import Image
 
+from common.usecases.mark_store import MARKERS
 from tests.support.files.pictures import jpeg, photo
 from tests.support.polling import wait_until
 from tests.support.running.commands import run_command
@@ -41,14 +42,14 @@ class OneProcess:
 
     `accepted`: the ids of the images that got a 202.
 
-    `objects`: counts the stored objects, if they aren't in the data folder.
+    `objects`: lists the stored objects' keys, if they aren't in the data folder.
     """
 
-    def __init__(self, stack: Stack, objects: Callable[[], int] | None = None) -> None:
+    def __init__(self, stack: Stack, objects: Callable[[], list[str]] | None = None) -> None:
         self.stack = stack
         self.data = stack.folder / "data"
         self.accepted: list[str] = []
-        self._objects = objects or (lambda: sum(path.is_file() for path in (self.data / "blobs").rglob("*")))
+        self._objects = objects or (lambda: [str(each) for each in (self.data / "blobs").rglob("*") if each.is_file()])
         self._numbers = count()
         self._finals: dict[str, dict] = {}
         self._first_position = ""
@@ -102,7 +103,8 @@ class OneProcess:
         assert swept.returncode == 0, swept.stderr
         reported = re.search(r"Set aside for .*: (\d+) original", swept.stdout)
         set_aside = int(reported[1]) if reported else 0
-        assert self._objects() - set_aside == 2 * len(self.accepted) + 1  # and the store's marker
+        pictures = [key for key in self._objects() if f"/{MARKERS}/" not in key]
+        assert len(pictures) - set_aside == 2 * len(self.accepted), pictures
 
     def _check_picture(self, image_id: str) -> None:
         user = self.stack.as_user()
