@@ -17,6 +17,7 @@ import asyncpg
 from sqlalchemy import event
 
 from common.adapters.sql.schema.migrate import upgrade
+from tests.support.polling import eventually
 from tests.support.rows.stores import SqlStores
 
 # The sessions of a test's store, to select from.
@@ -90,9 +91,8 @@ async def wait_for_open_transactions(url: str) -> None:
     connection = await asyncpg.connect(url)
     try:
         latest = await connection.fetchval("SELECT pg_snapshot_xmax(pg_current_snapshot())")
-        async with asyncio.timeout(AMPLE_SECONDS):
-            while await connection.fetchval("SELECT pg_snapshot_xmin(pg_current_snapshot())") < latest:
-                await asyncio.sleep(0.05)
+        have_ended = partial(connection.fetchval, "SELECT pg_snapshot_xmin(pg_current_snapshot()) >= $1", latest)
+        await eventually(have_ended, "other transactions to end", AMPLE_SECONDS)
     finally:
         await connection.close()
 
