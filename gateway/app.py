@@ -144,8 +144,6 @@ def create_app(
         version=installed_version(),
         description=DESCRIPTION,
         openapi_url=None,
-        docs_url=None,
-        redoc_url=None,
         responses=DOCUMENTED,
         redirect_slashes=False,
         middleware=[

@@ -6,6 +6,7 @@ The page works without the internet, because its script and style sheet come fro
 """
 
 import json
+import re
 from functools import lru_cache
 from importlib.resources import files
 from pathlib import Path
@@ -134,9 +135,8 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
         options = _PLUGINS + _OWN_ISSUER if settings.is_standalone else _PLUGINS
         body = bytes(page.body).replace(b"presets:", options + b"presets:")
         if root:
-            body = body.replace(
-                f"window.location.origin + '{REDIRECT}'".encode(), f"new URL('.{REDIRECT}', location).href".encode()
-            )
+            at_origin = rb"""window\.location\.origin \+ ['"][^'"]*['"]"""  # FastAPI's versions differ in the quotes
+            body = re.sub(at_origin, f"new URL('.{REDIRECT}', location).href".encode(), body)
         return Response(body, media_type=page.media_type)
 
     async def redirect() -> Response:

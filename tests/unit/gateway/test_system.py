@@ -218,13 +218,20 @@ async def test_the_description_has_the_realms_own_flows() -> None:
     assert flows["authorizationCode"]["tokenUrl"] == flows["password"]["tokenUrl"] == f"{endpoints}/token"
 
 
+async def test_the_documentations_login_returns_below_the_services_path():
+    async with running(public_url="http://localhost/pictures") as world:
+        page = (await world.http.get("/docs")).text
+
+    assert "oauth2RedirectUrl: new URL('./" in page
+
+
 async def test_the_documentation_needs_nothing_from_elsewhere(world: World) -> None:
     page = (await world.http.get("/docs")).text
 
     assert "http" not in re.sub(r"<!--.*?-->", "", page)
     assert '"clientId": "api-gateway-client"' in page
     assert '"usePkceWithAuthorizationCodeGrant": true' in page
-    addresses = re.findall(r'(?:href|src)="(/[^"]*)"', page) + re.findall(r"'(/[^']*)'", page)
+    addresses = re.findall(r"""['"](/[^'"]*)['"]""", page)
     assert len(addresses) == 4
     for address in addresses:
         response = await world.http.get(address)
