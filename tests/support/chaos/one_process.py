@@ -103,8 +103,8 @@ class OneProcess:
         assert swept.returncode == 0, swept.stderr
         reported = re.search(r"Set aside for .*: (\d+) original", swept.stdout)
         set_aside = int(reported[1]) if reported else 0
-        pictures = [key for key in self._objects() if f"/{MARKERS}/" not in key]
-        assert len(pictures) - set_aside == 2 * len(self.accepted), pictures
+        objects = [key for key in self._objects() if f"/{MARKERS}/alive-" not in key]  # only a bucket has that sign
+        assert len(objects) - set_aside == 2 * len(self.accepted) + 1, objects  # and the store's marker
 
     def _check_picture(self, image_id: str) -> None:
         user = self.stack.as_user()
